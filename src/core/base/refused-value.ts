@@ -5,20 +5,22 @@ import { tryRead } from './try-read.js';
 
 /** A registered symbol, because a codec may come from another copy of the package. */
 const REFUSED_VALUE: unique symbol = Symbol.for('pulsework.refused-value') as never;
-/** Also ends a cycle of causes. */
-const MAX_CAUSE_DEPTH = 16;
+/** A getter may create a new cause on each read. */
+const MAX_SEARCHED_ERRORS = 1_000;
 
 export function markRefusedValue<E extends Error>(error: E): E {
   return Object.defineProperty(error, REFUSED_VALUE, { value: true });
 }
 
-/** Returns the marked error among `thrown` and its causes. */
+/** Returns the marked error among `thrown`, its causes and the `errors` of an AggregateError. */
 export function findRefusedValue(thrown: unknown): Error | undefined {
-  let error = thrown;
-  for (let depth = 0; depth < MAX_CAUSE_DEPTH && isError(error); depth++) {
-    const current = error;
-    if (tryRead(() => REFUSED_VALUE in current) === true) return current;
-    error = tryRead(() => current.cause);
+  const errors = new Set([thrown]);
+  for (const error of errors) {
+    if (!isError(error)) continue;
+    if (tryRead(() => REFUSED_VALUE in error) === true) return error;
+    if (errors.size >= MAX_SEARCHED_ERRORS) continue;
+    const nested = tryRead(() => [error.cause, (error as Partial<AggregateError>).errors].flat());
+    for (const each of nested ?? []) errors.add(each);
   }
   return undefined;
 }

@@ -7,6 +7,9 @@ export const WORKFLOW_METADATA_KEY: unique symbol = Symbol.for('pulsework.workfl
 /** The property in which `@Signal`, `@Query` and `@Update` store their arguments. */
 export const WORKFLOW_METHODS_KEY: unique symbol = Symbol.for('pulsework.workflow-methods') as never;
 
+export const STRAY_SUBSCRIBE_TEXT =
+  '@Subscribe has no effect in a @Workflow class; use a startOn or signalOn trigger, or move the method to a @Handler class';
+
 export function hasWorkflowDecorator(candidate: object): boolean {
   return Object.hasOwn(candidate, WORKFLOW_METADATA_KEY);
 }

@@ -1,5 +1,4 @@
 // Gives the handlers of a class their instance: one for all runs, or a new one for each run.
-import { hasStrayWorkflowMethod } from '../../core/handler/class-kinds.js';
 import { MISTAKE_WARNINGS } from '../../core/handler/mistake-warnings.js';
 import type { Logger } from '../../ports/logger.js';
 import { startFailedError } from '../base/lifecycle.js';
@@ -23,7 +22,6 @@ export async function resolveClassHandlers(
   logger: Logger,
 ): Promise<ResolvedClass> {
   const { handlerClass, name, scope } = handlers;
-  if (hasStrayWorkflowMethod(handlerClass)) logger.warn(MISTAKE_WARNINGS.strayWorkflowMethod, { handler: name });
   if (await resolver.lacksInheritedInjections(handlerClass)) {
     logger.warn(MISTAKE_WARNINGS.inheritedInjections, { handler: name });
   }

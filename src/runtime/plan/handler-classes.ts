@@ -2,6 +2,7 @@
 import { pluralize } from '../../core/base/pluralize.js';
 import {
   hasHandlerDecorator,
+  STRAY_SUBSCRIBE_TEXT,
   hasStraySubscribe,
   hasStrayWorkflowMethod,
   hasWorkflowDecorator,
@@ -14,7 +15,6 @@ import {
   type HandlerFunction,
   type HandlerMethod,
 } from '../../core/handler/handler-definition.js';
-import { MISTAKE_WARNINGS } from '../../core/handler/mistake-warnings.js';
 import { PulseworkError, describeValue } from '../../core/base/errors.js';
 import { withoutUndefined, OptionChecker } from '../../core/base/options.js';
 import { isTopic } from '../../core/message/topic.js';
@@ -81,6 +81,9 @@ export function readHandlerClass(
   }
   const options: ClassOptions = { ...metadata.defaults };
   const check = new OptionChecker(`class ${name}`);
+  if (hasStrayWorkflowMethod(handlerClass)) {
+    check.problem('@Signal, @Query and @Update have no effect in a @Handler class; move the method to a @Workflow class');
+  }
   check.nonEmptyString('name', options.name);
   check.oneOf('scope', options.scope, ['singleton', 'message']);
   return {
@@ -100,7 +103,7 @@ function describeMissingHandlerDecorator(candidate: object): string {
   const hasSubscribe = hasStraySubscribe(candidate);
   if (hasWorkflowDecorator(candidate)) {
     return hasSubscribe
-      ? MISTAKE_WARNINGS.straySubscribe
+      ? STRAY_SUBSCRIBE_TEXT
       : 'it has @Workflow; list it in the "definitions" of workflows, not in "handlers"';
   }
   if (hasSubscribe) {

@@ -119,6 +119,7 @@ function toFailureEvent(event: EventMessage, error: Error): InboxMessage | undef
 }
 
 function rejectEvent(key: WorkflowKey, event: EventMessage, error: Error, deps: IntakeDependencies): IntakeResult {
-  const command = event.kind === 'start' ? parentCommandOf(event) : undefined;
-  return command === undefined ? { kind: 'invalid', error } : rejectChildStart(key, command, error, deps);
+  const command = parentCommandOf(event);
+  if (event.kind !== 'start' || command === undefined) return { kind: 'invalid', error };
+  return rejectChildStart(key, command, error, deps, event.pulseworkCorrection);
 }

@@ -1,7 +1,6 @@
-// A workflow parses its stored input and signals. If a trigger's topic has the same schema, and a second run of that
-// schema would change its output, the event therefore holds the payload as it was before the first run.
+// A workflow parses its stored input and signals. If a trigger's topic has the same transform, and a second run of it
+// would change its output, the event therefore holds the payload as it was before the first run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Logger } from '../../ports/logger.js';
 import { withKnownFields } from '../releases/input-fields.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
 import { toStoredValue } from '../define/plain-value.js';
@@ -9,9 +8,8 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { TriggerById } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
 import { isChangedBySecondParse, parseOnce, withMissingFields } from '../values/parsed-values.js';
-import { SECOND_TRANSFORM_WARNING, warnOnce } from '../values/field-warnings.js';
-import { findTransformedFields } from '../values/transformed-fields.js';
-import { valueAt } from '../values/value-paths.js';
+import { describeSecondTransform, findRepeatedTransforms, findTransformedFields, withoutTransforms, type TransformedField } from '../values/transformed-fields.js';
+import { valueAt, type ValuePath } from '../values/value-paths.js';
 
 interface TriggerPayload {
   /** The output of the topic's schema. */
@@ -19,12 +17,12 @@ interface TriggerPayload {
   readonly readUnparsed: () => Promise<unknown>;
 }
 
+/** @throws TypeError if a function of the trigger passes on a value that would be transformed twice */
 export async function withoutRepeatedTransform(
   event: EventMessage,
   trigger: TriggerById,
   workflow: DeclaredWorkflow,
   payload: TriggerPayload,
-  logger: Logger | undefined,
 ): Promise<EventMessage> {
   const { options } = workflow;
   const isStart = trigger.kind === 'start';
@@ -32,27 +30,24 @@ export async function withoutRepeatedTransform(
   const map = isStart ? trigger.input : trigger.payload;
   const schema = isStart ? options.input : options.signals?.[trigger.signal];
   if (schema === undefined || trigger.topic.schema === undefined) return event;
-  if (map !== undefined || schema !== trigger.topic.schema) {
-    for (const path of await findFieldsTransformedTwice(schema, valueAt(event, [field]), payload)) {
-      warnOnce({ workflow, record: event }, logger, SECOND_TRANSFORM_WARNING, path);
-    }
-    return event;
+  if (map === undefined && schema === trigger.topic.schema) {
+    if (!(await isChangedBySecondParse(schema, payload.output))) return event;
+    return { ...event, [field]: await storedInputOf(schema, payload) };
   }
-  if (!(await isChangedBySecondParse(schema, payload.output))) return event;
-  return { ...event, [field]: await storedInputOf(schema, payload) };
+  const stored = valueAt(event, [field]);
+  if (!('parsed' in (await parseOnce(schema, stored)))) return event;
+  const earlier = findTransformedFields(await payload.readUnparsed(), payload.output);
+  const repeated = await findRepeatedTransforms(schema, stored, earlier);
+  const [path] = repeated;
+  if (path === undefined) return event;
+  if (map === undefined) return { ...event, [field]: withoutTransforms(stored, fieldsAt(repeated, earlier)) };
+  const remedy = "keep the transform in only one of the schemas of the trigger's topic and of the workflow";
+  throw new TypeError(`the value from the "${field}" function of a trigger ${describeSecondTransform(path, remedy)}`);
 }
 
-/** A trigger's function may move a field, so fields are matched by their values. */
-async function findFieldsTransformedTwice(
-  schema: StandardSchemaV1,
-  stored: unknown,
-  payload: TriggerPayload,
-): Promise<readonly string[]> {
-  const checked = await parseOnce(schema, stored);
-  const second = 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : [];
-  if (second.length === 0) return [];
-  const first = new Set(findTransformedFields(await payload.readUnparsed(), payload.output).map(({ after }) => after));
-  return second.flatMap(({ path, before }) => (first.has(before) ? path : []));
+function fieldsAt(paths: readonly ValuePath[], fields: readonly TransformedField[]): readonly TransformedField[] {
+  const wanted = new Set(paths.map((path) => JSON.stringify(path)));
+  return fields.filter(({ path }) => wanted.has(JSON.stringify(path)));
 }
 
 /** Keeps the defaults that the trigger has seen, and drops unknown fields, unless that changes the schema's output. */

@@ -52,6 +52,7 @@ export function buildChildCommand(
     id: own,
     input: stored,
     version: declaredOptionsOf(workflow)?.version,
+    inputSchema: declaredOptionsOf(workflow)?.input,
     attributes: { ...options.attributes },
     earlier: own === earlier?.id ? { hasSameInput: earlier.hasInput(stored) } : undefined,
     resultSchema: awaits === undefined ? declaredOptionsOf(workflow)?.result : undefined,

@@ -60,6 +60,8 @@ export type ResolvedCompensation = ResolvedStepPolicy &
   (Pick<Compensation<never>, 'run'> | { readonly remote: (done: never) => RemoteStepSpec });
 
 export interface ChildWorkflowSpec {
+  /** The `input` schema of the definition or contract that the code has named. */
+  readonly inputSchema?: StandardSchemaV1 | undefined;
   readonly name: string;
   readonly id: string;
   readonly input: unknown;

@@ -17,6 +17,7 @@ export function annotate(execution: Execution, given: JournalEntry): JournalEntr
   if (entry.kind !== 'completed' && entry.kind !== 'failed') return entry;
   const command = execution.commands[entry.at];
   if (entry.kind === 'failed' && isForeignCancellation(command, entry)) return { ...entry, isForeign: true };
+  if (entry.kind === 'completed' && looksLikeTimeout(command, entry)) return { ...entry, parsed: { value: null } };
   const isTimer = command?.kind === 'sleep' || (entry.kind === 'completed' && entry.timedOut === true);
   const hasLost = isTimer && command !== undefined && execution.promises.hasLostRace(command.promise);
   return hasLost || command?.stopReason !== undefined ? { ...entry, isStopped: true } : entry;
@@ -46,6 +47,14 @@ export function attemptEntry(
     execution.block(problem);
     return undefined;
   }
+}
+
+/** Whether a new signal or answer would give `undefined` to a wait that has a timeout. Its code receives `null` instead. */
+function looksLikeTimeout(command: Command | undefined, entry: Extract<JournalEntry, { kind: 'completed' }>): boolean {
+  const { eventId, keptMs, parsed, value } = entry;
+  if (command?.kind !== 'signal' || command.dueMs === undefined) return false;
+  if (eventId === undefined || keptMs !== undefined || parsed?.isUnrecorded === true) return false;
+  return (parsed === undefined ? value : parsed.value) === undefined;
 }
 
 /** Whether a step or child failed with the cancellation of another workflow. A kept entry has been decided. */

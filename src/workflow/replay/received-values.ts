@@ -17,12 +17,12 @@ import { fromStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type ValidationResult } from '../define/runnable-workflow.js';
 import { orAccepted, inputAcceptanceOf } from '../values/accepted-values.js';
 import type { Command } from './command.js';
-import { SECOND_TRANSFORM_WARNING, STRIPPED_FIELD_WARNING, warnOnce } from '../values/field-warnings.js';
+import { STRIPPED_FIELD_WARNING, warnOnce } from '../values/field-warnings.js';
 import type { JournalFormat } from './journal-format.js';
 import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from '../values/parsed-values.js';
 import { findRecordedSecrets } from '../values/recorded-secrets.js';
 import { findStrippedFields } from '../values/stripped-fields.js';
-import { findTransformedFields } from '../values/transformed-fields.js';
+import { describeSecondTransform, findRepeatedTransforms, findTransformedFields, type TransformedField } from '../values/transformed-fields.js';
 
 const RECORDED_SECRET_WARNING =
   'workflow history records a field that a schema adds and that may hold a secret; if it does, rotate the secret, pass a name through the schema and look the service up inside a step';
@@ -54,6 +54,9 @@ export class ReceivedValues {
   readonly #logger: () => Logger | undefined;
   /** `isImplied` if the commands of the first turn are enough to show that the input was accepted as it is. */
   #unrecordedInput: { readonly parsed?: ParsedValue; readonly isImplied: boolean } | undefined;
+  /** Set if the schema has changed the input. */
+  #parsedInput: ParsedValue | undefined;
+  #transformedInputFields: readonly TransformedField[] | undefined;
 
   constructor(host: ValueHost, logger: () => Logger | undefined) {
     this.#host = host;
@@ -72,11 +75,25 @@ export class ReceivedValues {
     return checked;
   }
 
-  /** Call with the result of `parse` if the schema of a trigger's topic has already transformed the value. */
-  warnOfSecondTransform(stored: unknown, checked: ParseResult): void {
-    for (const { path } of 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : []) {
-      warnOnce(this.#host, this.#logger(), SECOND_TRANSFORM_WARNING, path);
-    }
+  /** Checks a value for the next run or a child. Continues a sentence about it if it repeats the input's transform. */
+  async describeRepeatedTransform(schema: StandardSchemaV1 | undefined, stored: unknown): Promise<string | undefined> {
+    if (schema === undefined || this.#parsedInput === undefined) return undefined;
+    this.#transformedInputFields ??= findTransformedFields(this.#host.record.input, this.#parsedInput.value);
+    const [path] = await findRepeatedTransforms(schema, stored, this.#transformedInputFields);
+    const remedy = 'pass the value as it was before the "input" schema of this run transformed it';
+    return path && describeSecondTransform(path, remedy);
+  }
+
+  /**
+   * Call with the result of `parse` for a wait, if the schema of a trigger's topic has already transformed the value.
+   * @returns whether it blocked the run
+   */
+  blockOnSecondTransform(wait: Command, stored: unknown, checked: ParseResult): boolean {
+    const [field] = 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : [];
+    if (field === undefined) return false;
+    const remedy = `the schema of its trigger's topic has run, so remove the transform from the "payload" option of the wait`;
+    this.#host.block(`the payload for ${JSON.stringify(wait.name)} ${describeSecondTransform(field.path, remedy)}`);
+    return true;
   }
 
   /** Parses the value of an entry that a retry has kept, unless it has been. A problem blocks the workflow. */
@@ -101,6 +118,7 @@ export class ReceivedValues {
     const stored = this.#host.record.input;
     if (!this.#isRecorded) return validateStoredValue(schema, stored);
     const recorded = findInputEntry(journal);
+    this.#parsedInput = recorded?.parsed;
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');
     const isParsed = hasRun || (recorded !== undefined && recorded.parsed?.isUnrecorded !== true);
     if (isParsed) {
@@ -109,6 +127,7 @@ export class ReceivedValues {
     }
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
+    this.#parsedInput = checked.parsed;
     this.#unrecordedInput = { isImplied: checked.parsed === undefined && recorded === undefined, ...checked };
     this.#warnOfStrippedFields(schema, stored, checked.parsed);
     this.#warnOfSecrets(schema, stored, checked.parsed);

@@ -7,7 +7,6 @@ import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { ScopeOptions } from '../define/definition.js';
 import {
   WorkflowError,
-  isProgrammingError,
   isTimeout,
   scopeCancelledError,
   timedOutError,
@@ -25,6 +24,8 @@ export interface WorkflowAsyncContext {
   readonly scope?: CancellationScope | undefined;
   /** The code belongs to a signal or update handler. */
   readonly isInSignalOrUpdateHandler?: boolean | undefined;
+  /** Identifies one run of a signal handler. */
+  readonly signalCall?: { readonly name: string } | undefined;
 }
 
 export function currentAsyncContext(promises: PromiseScope): WorkflowAsyncContext | undefined {
@@ -41,7 +42,8 @@ export interface ScopeHost extends Pick<JournalFormat, 'has'> {
   readonly drop: (command: Command, reason: Error) => void;
   /** Returns the action that issues the scope's next compensation, if one is left. */
   readonly nextCompensation: (scope: CancellationScope) => (() => void) | undefined;
-  readonly onBug: (error: Error) => void;
+  /** @returns whether the error is a mistake in the code, which must not fail the scope */
+  readonly blockOnBug: (error: unknown) => boolean;
   readonly onDeadline: (error: Error, deadline: Command) => void;
   readonly onCleanupStarted: (scope: CancellationScope) => void;
   /** Called in the turn in which a scope rejects, or a cleanup scope returns. */
@@ -91,7 +93,7 @@ export class CancellationScopes {
       scope.result = deferred();
       body.then(
         (value) => this.#onScopeReturned(scope, value),
-        (error: unknown) => (isProgrammingError(error) ? this.#host.onBug(error) : this.#beginFailing(scope, error)),
+        (error: unknown) => (this.#host.blockOnBug(error) ? undefined : this.#beginFailing(scope, error)),
       );
       return scope.result.promise;
     });

@@ -1,13 +1,25 @@
 // Runs the signal handlers of one execution. Each signal is a note in the journal, so a handler is not a command, and
 // code may add one without a patch.
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import { currentAsyncContext } from './scopes.js';
+
 export class SignalHandlers {
   readonly handlers: Map<string, (payload: unknown) => unknown> = new Map();
-  /** The signals whose handlers were still running when the method ended. */
-  unfinished: readonly string[] = [];
+  readonly #host: { readonly promises: PromiseScope };
   readonly #running: Set<{ readonly name: string }> = new Set();
+
+  constructor(host: { readonly promises: PromiseScope }) {
+    this.#host = host;
+  }
 
   get isIdle(): boolean {
     return this.#running.size === 0;
+  }
+
+  /** The signal of the oldest handler that is still running. */
+  get unfinishedSignal(): string | undefined {
+    const [call] = this.#running;
+    return call?.name;
   }
 
   /** Call during a turn. Never rejects. */
@@ -17,20 +29,22 @@ export class SignalHandlers {
     onResult: (result: unknown) => void,
     onError: (error: unknown) => void,
   ): Promise<void> {
-    const call = { name };
-    this.#running.add(call);
+    const { promises } = this.#host;
+    const signalCall = { name };
+    const context = { ...currentAsyncContext(promises), signalCall };
+    this.#running.add(signalCall);
     try {
-      onResult(await this.handlers.get(name)?.(payload));
+      onResult(await promises.withContext(context, () => this.handlers.get(name)?.(payload)));
     } catch (error) {
       onError(error);
     } finally {
-      this.#running.delete(call);
+      this.#running.delete(signalCall);
     }
   }
 
-  close(): void {
-    if (this.isIdle) return;
-    // The end of a handler that has already returned is one microtask away.
-    void Promise.resolve().then(() => (this.unfinished = [...this.#running].map(({ name }) => name)));
+  /** A handler that calls `continueAsNew` has done its work, although it never returns. */
+  finishCurrent(): void {
+    const call = currentAsyncContext(this.#host.promises)?.signalCall;
+    if (call !== undefined) this.#running.delete(call);
   }
 }

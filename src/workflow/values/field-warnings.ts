@@ -5,8 +5,6 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 
 export const STRIPPED_FIELD_WARNING =
   'workflow schema drops a field that was sent; if a release reads that field, add it in a new workflow version';
-export const SECOND_TRANSFORM_WARNING =
-  "workflow field is transformed twice, by the schemas of the trigger's topic and of the workflow; keep the transform in only one of them";
 
 /** For each definition and message. Senders choose the names of fields. */
 const MAX_WARNINGS = 100;

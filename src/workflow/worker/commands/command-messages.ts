@@ -44,6 +44,7 @@ export async function buildNewMessages(
   for (const command of execution.unrecordedCommands.filter(sendsMessage)) {
     const { at } = command;
     if (isChild(command) && !command.isWait) deps.onChild(command.child.name);
+    if (isChild(command) && (await blockOnTransformedInput(execution, command, deps))) return 'blocked';
     if (isChild(command) && command.isStartDeferred) continue;
     const kept = execution.resultsFromEarlierRun?.resultOfPublish(command, nowMs);
     if (kept !== undefined) {
@@ -55,18 +56,19 @@ export async function buildNewMessages(
       if (command.kind === 'publish') settled.push({ kind: 'completed', at, atMs: nowMs });
     } catch (error) {
       if (blockOnRefusedValue(execution, command, error)) return 'blocked';
-      settled.push({
-        kind: 'failed',
-        at,
-        atMs: nowMs,
-        error: toRedactedJournalError(toError(error), execution.redact),
-      });
+      settled.push(rejectedValueEntry(execution, at, error, nowMs));
     }
   }
+  // A schema may have read a member that a result has lost.
+  if (execution.problem !== undefined) return 'blocked';
   for (const child of execution.settler.childrenToCancel.splice(0)) {
     outgoing.push(...childCancelRows(execution, child, rows));
   }
   return { outboxRows: outgoing, immediateResultEntries: settled };
+}
+
+function rejectedValueEntry({ redact }: Execution, at: number, error: unknown, atMs: number): JournalEntry {
+  return { kind: 'failed', at, atMs, error: toRedactedJournalError(toError(error), redact), isValueRejected: true };
 }
 
 /** A failed command would undo the run because of a mistake that a deploy can correct. @returns whether it blocked */
@@ -75,6 +77,17 @@ export function blockOnRefusedValue(execution: Execution, command: Command, erro
   const { message } = toRedactedJournalError(toError(error), execution.redact);
   execution.block(`${describeCommand(command)} was not sent: ${message}`);
   return true;
+}
+
+async function blockOnTransformedInput(
+  execution: Execution,
+  command: ChildCommand,
+  deps: MessageDependencies,
+): Promise<boolean> {
+  const { name, input, inputSchema } = command.child;
+  const schema = deps.newest(name)?.options.input ?? inputSchema;
+  const problem = await execution.values.describeRepeatedTransform(schema, input);
+  return problem !== undefined && execution.mistakes.block(`the input of ${describeCommand(command)} ${problem}`);
 }
 
 export async function buildChildStart(
@@ -100,10 +113,7 @@ export async function buildChildStart(
     }
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true }, outgoing };
   } catch (error) {
-    return {
-      entry: { kind: 'failed', at, atMs, error: toRedactedJournalError(toError(error), execution.redact) },
-      outgoing: [],
-    };
+    return { entry: rejectedValueEntry(execution, at, error, atMs), outgoing: [] };
   }
 }
 
@@ -123,7 +133,7 @@ function signalsToRepeat(
 }
 
 /** Builds the message for a publish or child start. @throws PulseworkError PUBLISH_REFUSED if it can never be sent */
-async function buildOutboxRow(
+export async function buildOutboxRow(
   execution: Execution,
   command: ChildCommand | PublishCommand,
   rows: OutboxRowBuilder,
@@ -163,6 +173,7 @@ async function buildOutboxRow(
       ...retryFieldsOf(execution, child),
       ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
       idReuse: local?.idReuse,
+      pulseworkCorrection: execution.mistakes.correctionCountOf(at),
       ...(child.awaits && { detached: true }),
     },
     messageId,

@@ -100,8 +100,9 @@ export async function buildRemoteStepAttempt(
     return { entry: { kind: 'attempt', at, attempt, atMs, sent: true, ...expiry }, outgoing: [row] };
   } catch (error) {
     if (blockOnRefusedValue(execution, command, error)) return 'blocked';
-    const endOf = command.attempts > 0 ? exhaustedStepEntry : permanentFailureEntry;
-    return { entry: endOf(command, error, atMs), outgoing: [] };
+    if (command.attempts > 0) return { entry: exhaustedStepEntry(command, error, atMs), outgoing: [] };
+    const entry = permanentFailureEntry(command, error, atMs);
+    return { entry: entry.kind === 'failed' ? { ...entry, isValueRejected: true } : entry, outgoing: [] };
   }
 }
 

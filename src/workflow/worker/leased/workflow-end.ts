@@ -14,7 +14,7 @@ import { replayDivergedError, timedOutError } from '../../define/workflow-errors
 import { derivedSeed } from '../../events/workflow-ids.js';
 import type { Execution } from '../../replay/execution.js';
 import type { RunEnding } from '../../replay/run-state.js';
-import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
+import { describeUndeliverableResult, type OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import { findLeftWork } from './left-work.js';
 
 export interface RunEndDependencies {
@@ -30,6 +30,8 @@ export interface WorkflowEndWrite {
   readonly change: WorkflowChange;
   readonly entries: readonly JournalEntry[];
   readonly outgoing: readonly OutgoingRow[];
+  /** Why the parent would receive a failure in place of the result. */
+  readonly resultProblem?: string | undefined;
 }
 
 type EndWriteOrProblem = WorkflowEndWrite | { readonly problem: Error };
@@ -143,10 +145,11 @@ async function buildCompletedEnd(
   const leftWork = findLeftWork(execution);
   const entry: JournalEntry = { kind: 'ended', atMs, status: 'completed', ...result, ...(leftWork && { leftWork }) };
   const lostGetters = execution.record.parent && findLostGetters(value);
-  const outgoing = rows.buildParentResultRows(
-    execution.record,
-    { ...result, ...(lostGetters && { lostGetters }) },
-    leftWork,
-  );
-  return { change: { status: 'completed', result: plain }, entries: [entry], outgoing };
+  const reported = { ...result, ...(lostGetters && { lostGetters }) };
+  return {
+    change: { status: 'completed', result: plain },
+    entries: [entry],
+    outgoing: rows.buildParentResultRows(execution.record, reported, leftWork),
+    resultProblem: describeUndeliverableResult(execution.record, reported, leftWork),
+  };
 }

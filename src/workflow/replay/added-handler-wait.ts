@@ -1,0 +1,43 @@
+// A run blocks if its end would drop the work of a signal handler, and the fix is to add `flow.handlersFinished()`. By
+// then the handler may have recorded further commands, so the added wait takes its place in the journal behind them.
+import { deferred } from '../../core/base/waits.js';
+import type { CommandEntry } from '../../core/records/workflow-journal.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+
+export const HANDLER_WAIT_NAME = 'handlers finished';
+
+interface WaitHost {
+  readonly promises: PromiseScope;
+  readonly commands: readonly unknown[];
+  readonly recordedCommands: readonly CommandEntry[];
+}
+
+export class AddedHandlerWait {
+  readonly #host: WaitHost;
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(host: WaitHost) {
+    this.#host = host;
+  }
+
+  /** Returns undefined if the wait may be issued now. */
+  awaitPlace(): Promise<void> | undefined {
+    if (this.#hasPlace) return undefined;
+    const place = this.#host.promises.leaf(
+      () => deferred<undefined>(),
+      ({ promise }) => promise,
+    );
+    this.#waiting.push(() => place.resolve(undefined));
+    return place.promise;
+  }
+
+  /** Call at the end of a turn. Returns what issues the wait, which must run in a turn of its own. */
+  nextAction(): (() => void) | undefined {
+    return this.#waiting.length > 0 && this.#hasPlace ? this.#waiting.shift() : undefined;
+  }
+
+  get #hasPlace(): boolean {
+    const next = this.#host.recordedCommands[this.#host.commands.length];
+    return next === undefined || next.name === HANDLER_WAIT_NAME;
+  }
+}

@@ -1,0 +1,137 @@
+// Blocks a run whose code would go on with a wrong value, lose work, or undo work because of a mistake. Releases up to
+// 1.9.0 let such code run on, so a mistake counts only in a turn that the journal does not show to be finished.
+import { hasErrorClass } from '../../core/base/error-class.js';
+import { isError, toError } from '../../core/base/errors.js';
+import { findRefusedValue } from '../../core/base/refused-value.js';
+import type { CommandEntry, JournalEntry } from '../../core/records/workflow-journal.js';
+import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import {
+  isOperationFailure,
+  isProgrammingError,
+  replayDivergedError,
+  workflowMethodError,
+} from '../define/workflow-errors.js';
+import { describeCommand, type Command } from './command.js';
+import type { JournalFormat } from './journal-format.js';
+import { lastFinishedTurn } from './turns.js';
+
+interface MistakeHost {
+  readonly turn: number;
+  readonly commands: readonly Command[];
+  readonly recordedCommands: readonly CommandEntry[];
+  readonly promises: PromiseScope;
+  readonly isInWorkflowCode: boolean;
+  problem: Error | undefined;
+  blockOnMisuse(sentence: string): void;
+}
+
+export class Mistakes {
+  /** The commands whose rejected values block the run. */
+  rejectedCommands: readonly Command[] = [];
+  readonly #host: MistakeHost;
+  readonly #format: JournalFormat;
+  readonly #commandByRejection = new Map<unknown, Command>();
+  readonly #correctionCountByAt = new Map<number, number>();
+  #lastFinishedTurn = -1;
+  #hasBlocked = false;
+
+  constructor(host: MistakeHost, format: JournalFormat) {
+    this.#host = host;
+    this.#format = format;
+  }
+
+  /** Call when the replay begins. The run's status is no evidence, because a pause replaces `blocked`. */
+  expect(journal: readonly JournalEntry[]): void {
+    this.#lastFinishedTurn = lastFinishedTurn(journal, true);
+    for (const entry of journal) {
+      if (entry.kind !== 'command' || entry.corrects === undefined) continue;
+      this.#correctionCountByAt.set(entry.corrects, (this.correctionCountOf(entry.corrects) ?? 0) + 1);
+    }
+  }
+
+  /** How often the rejected value of a command has been corrected, if ever. */
+  correctionCountOf(at: number): number | undefined {
+    return this.#correctionCountByAt.get(at);
+  }
+
+  /** Returns the marker that keeps release 1.9.0 from running past the mistake, unless the journal has it. */
+  newMarkers(atMs: number): readonly CommandEntry[] {
+    return this.#hasBlocked ? this.#format.requiredMarkers(atMs) : [];
+  }
+
+  /** @returns false if the run has already gone past the mistake */
+  block(problem: string | Error): boolean {
+    const { turn, commands, recordedCommands } = this.#host;
+    if (turn <= this.#lastFinishedTurn || commands.length < recordedCommands.length) return false;
+    this.#host.problem ??= typeof problem === 'string' ? replayDivergedError(problem) : problem;
+    this.#onBlocked();
+    return true;
+  }
+
+  /** The code receives `error` because the command's message, request or input was not accepted. */
+  addRejection(error: Error, command: Command): void {
+    this.#commandByRejection.set(error, command);
+  }
+
+  /** Call for an error that would start compensations. @returns whether it is a mistake, which blocks the run instead */
+  blockOnThrown(thrown: unknown): boolean {
+    const errors = errorsIn(thrown);
+    const bug = errors.find((error) => isProgrammingError(error) || findRefusedValue(error) !== undefined);
+    return bug === undefined ? this.#blockOnRejectedValues(errors) : this.block(workflowMethodError(toError(bug)));
+  }
+
+  /** Call before a run completes or continues as new. @returns whether it blocked */
+  blockOnUnawaitedFailure(): boolean {
+    const errors = this.#host.promises.unhandled().flatMap(errorsIn);
+    const failure = errors.find(isOperationFailure);
+    if (failure === undefined) return false;
+    return (
+      this.#blockOnRejectedValues(errors) ||
+      this.block(
+        `the workflow never awaited an operation that failed; await it, or add catch() if its failure does not matter: ${failure.message}`,
+      )
+    );
+  }
+
+  /**
+   * The turn of workflow code goes on, so that no `catch` reacts to the read, but nothing of that turn is recorded.
+   * @throws outside workflow code, so that a step does not do its work with `undefined`
+   */
+  onLostMemberRead(command: Command, name: string): void {
+    const sentence = `the code read ${JSON.stringify(name)} of the result of ${describeCommand(command)}, but getters, methods and non-enumerable fields are not stored; compute the value from the stored fields, or get it in a new step`;
+    if (this.#host.isInWorkflowCode) {
+      this.block(sentence);
+      return;
+    }
+    this.#host.blockOnMisuse(sentence);
+    this.#onBlocked();
+    throw replayDivergedError(sentence);
+  }
+
+  #blockOnRejectedValues(errors: readonly unknown[]): boolean {
+    const first = errors.find((error) => this.#commandByRejection.has(error));
+    const command = this.#commandByRejection.get(first);
+    if (command === undefined) return false;
+    const wasBlocked = this.#host.problem !== undefined;
+    const remedy = command.scope === undefined ? 'catch the error' : 'catch the error inside its scope';
+    const reason = toError(toError(first).cause).message;
+    if (!this.block(`${describeCommand(command)} was rejected; correct the value, or ${remedy}: ${reason}`)) return false;
+    if (!wasBlocked) this.rejectedCommands = errors.flatMap((error) => this.#commandByRejection.get(error) ?? []);
+    return true;
+  }
+
+  #onBlocked(): void {
+    this.#hasBlocked = true;
+    this.#format.require('blockedMistake');
+  }
+}
+
+/** `Promise.any` rejects with the errors of all its entries. */
+function errorsIn(thrown: unknown): readonly unknown[] {
+  const errors = new Set([thrown]);
+  for (const error of errors) {
+    if (!isError(error) || !hasErrorClass(error, AggregateError)) continue;
+    for (const part of [(error as AggregateError).errors].flat()) errors.add(part);
+  }
+  return [...errors];
+}
