@@ -7,14 +7,14 @@ import { stuckStepsOf, type StuckStep } from '../../workflow/records/stuck-comma
 
 const MAX_CHECKED_WORKFLOWS = 1_000;
 
-/** @returns undefined unless the workflow or one of its descendants is stuck */
+/** @returns undefined unless the workflow or one of its descendants is stuck, or a descendant is blocked */
 export async function describeStuckRemedy(
   store: WorkflowStore,
   record: WorkflowRecord,
   readHistory: (key: WorkflowKey) => Promise<WorkflowHistory>,
 ): Promise<string | undefined> {
-  const stuck = record.status === 'stuck' ? record : await findStuckDescendant(store, record);
-  if (stuck === undefined) return undefined;
+  const stuck = record.status === 'stuck' ? record : await findDescendant(store, record, 'stuck');
+  if (stuck === undefined) return describeBlockedDescendant(store, record);
   const history = await readHistory(stuck);
   const [step] = stuckStepsOf(history);
   if (step === undefined) return undefined;
@@ -23,13 +23,18 @@ export async function describeStuckRemedy(
   return `Its descendant ${describeKey(stuck)} is stuck: ${history.record.error?.message}\n${remedy}`;
 }
 
-async function findStuckDescendant(store: WorkflowStore, ancestor: WorkflowKey): Promise<WorkflowRecord | undefined> {
-  for (const stuck of await store.list({ status: 'stuck', limit: MAX_CHECKED_WORKFLOWS })) {
+async function describeBlockedDescendant(store: WorkflowStore, ancestor: WorkflowKey): Promise<string | undefined> {
+  const blocked = await findDescendant(store, ancestor, 'blocked');
+  return blocked && `Its descendant ${describeKey(blocked)} is blocked: ${blocked.error?.message}`;
+}
+
+async function findDescendant(store: WorkflowStore, ancestor: WorkflowKey, status: 'stuck' | 'blocked'): Promise<WorkflowRecord | undefined> {
+  for (const halted of await store.list({ status, limit: MAX_CHECKED_WORKFLOWS })) {
     // Reused ids can form a cycle.
     const visited = new Set<string>();
-    let link = stuck.parent;
+    let link = halted.parent;
     while (link !== undefined && !visited.has(workflowKeyString(link))) {
-      if (workflowKeyString(link) === workflowKeyString(ancestor)) return stuck;
+      if (workflowKeyString(link) === workflowKeyString(ancestor)) return halted;
       visited.add(workflowKeyString(link));
       link = (await store.get(link))?.parent;
     }

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
-import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../support/story.js';
 
@@ -11,17 +11,10 @@ type Run = (flow: ExtendedFlow) => Promise<unknown>;
 
 const job = (run: Run) => running(defineWorkflow({ name: 'job', version: 1, input: z.null(), run }));
 const stateOf = (fleet: TestFleet) => fleet.workflows.describe('job', 'a');
-const reportedFields = (fleet: TestFleet) => [
-  ...new Set(
-    fleet.logs.filter(({ message }) => message.includes('read a getter')).map(({ fields }) => fields['field']),
-  ),
-];
-
-// The stories read the fleet's log. The test kit would also print each of their deliberate mistakes.
-beforeEach(() => {
-  const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  return () => emitWarning.mockRestore();
-});
+const reportedFields = async (fleet: TestFleet) => {
+  const { status, error } = (await stateOf(fleet)) ?? {};
+  return status === 'blocked' ? [/the code read "(\w+)"/.exec(error?.message ?? '')?.[1]] : [];
+};
 
 async function startJob(release: Parameters<typeof startFleet>[0]) {
   const fleet = await startFleet(release);
@@ -60,11 +53,11 @@ describe('a field that a step result has lost', () => {
       async (flow) =>
         (await flow.step('ask', () => Object.defineProperty({ text: 'hello' }, 'text', { enumerable: false }))).text,
     ],
-  ])('is reported when it is read %s', async (_, run) => {
-    expect(reportedFields(await startJob(job(run)))).toEqual(['text']);
+  ])('blocks the run when it is read %s', async (_, run) => {
+    expect(await reportedFields(await startJob(job(run)))).toEqual(['text']);
   });
 
-  it.each(['restart', 'retry'])('is reported when it is first read after a %s', async (event) => {
+  it.each(['restart', 'retry'])('blocks the run when it is first read after a %s', async (event) => {
     let isDown = event === 'retry';
     const fleet = await startJob(
       job(async (flow) => {
@@ -79,7 +72,7 @@ describe('a field that a step result has lost', () => {
     await (event === 'retry' ? fleet.workflows.retry('job', 'a') : fleet.restart());
     await fleet.advanceBy(minutes(61));
 
-    expect([(await stateOf(fleet))?.status, reportedFields(fleet)]).toEqual(['completed', ['text']]);
+    expect([(await stateOf(fleet))?.status, await reportedFields(fleet)]).toEqual(['blocked', ['text']]);
   });
 
   it.each<[string, (answer: Answer, again: Answer) => unknown]>([
@@ -92,7 +85,7 @@ describe('a field that a step result has lost', () => {
   ])('does not disturb code that %s', async (_, check) => {
     const fleet = await startJob(job(async (flow) => check(await ask(flow), await ask(flow, 'ask again'))));
 
-    expect([(await stateOf(fleet))?.result, reportedFields(fleet)]).toEqual([true, []]);
+    expect([(await stateOf(fleet))?.result, await reportedFields(fleet)]).toEqual([true, []]);
   });
 });
 
@@ -142,10 +135,10 @@ describe('a step that calls flow', () => {
   });
 });
 
-it('a getter that the result of a child workflow has lost is reported when the parent reads it', async () => {
+it('a getter that the result of a child workflow has lost blocks the run when the parent reads it', async () => {
   const child = defineWorkflow({ name: 'ask', version: 1, input: z.null(), run: async () => new Answer() });
   const run: Run = async (flow) => (await flow.child(child, null)).text;
   const fleet = await startJob(running(child, defineWorkflow({ name: 'job', version: 1, input: z.null(), run })));
 
-  expect(reportedFields(fleet)).toEqual(['text']);
+  expect(await reportedFields(fleet)).toEqual(['text']);
 });

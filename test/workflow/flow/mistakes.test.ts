@@ -1,6 +1,5 @@
 // Ordinary mistakes in workflow code and classes are named.
 import 'reflect-metadata';
-import process from 'node:process';
 import { transformSync } from 'esbuild';
 import { Container } from 'inversify';
 import { poison, success, topic } from 'pulsework';
@@ -8,11 +7,9 @@ import { Handler, Subscribe } from 'pulsework/decorators';
 import { inversifyResolver } from 'pulsework/inversify';
 import { testRuntime, testWorkflow } from 'pulsework/testing';
 import { Signal, Workflow, defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
-
-afterEach(() => void vi.restoreAllMocks());
 
 @Workflow('cart', { version: 1, input: z.string() })
 class Cart {
@@ -48,20 +45,19 @@ describe('a workflow class that is bound as a singleton', () => {
     expect(cart).toEqual({ items: ['card', 'mug'], problems: '' });
   });
 
-  it('causes a warning if it is bound to a value', async () => {
-    const { problems } = await secondCart((container) => container.bind(Cart).toConstantValue(new Cart()));
-    expect(problems).toMatch(/^"resolve" returned the same instance.*workflow: 'cart' }$/);
+  it('is rejected if it is bound to a value', async () => {
+    const cart = secondCart((container) => container.bind(Cart).toConstantValue(new Cart()));
+    await expect(cart).rejects.toThrow('workflow "cart": "resolve" returned the same instance twice');
   });
 
-  it('keeps its activation handler and causes a warning', async () => {
-    const { items, problems } = await secondCart((container) =>
+  it('is rejected if it has an activation handler', async () => {
+    const cart = secondCart((container) =>
       container
         .bind(Cart)
         .toSelf()
         .onActivation(() => new GiftCart()),
     );
-    expect(items[0]).toBe('card');
-    expect(problems).toContain('returned the same instance');
+    await expect(cart).rejects.toThrow('returned the same instance');
   });
 });
 
@@ -71,15 +67,13 @@ describe('a failure that nothing awaits', () => {
   const ship: Method = (flow) => flow.sleep('ship', 1_000);
   const failing = defineWorkflow({ name: 'failing', version: 1, input: z.null(), run: charge });
 
-  async function visibleWarnings(run: Method): Promise<string[]> {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  async function runToEnd(run: Method): Promise<void> {
     await using test = await testWorkflow([
       defineWorkflow({ name: 'order', version: 1, input: z.null(), run }),
       failing,
     ]);
     await test.start('order', { id: '1', input: null });
     await test.result('order', '1');
-    return emitWarning.mock.calls.map(([warning]) => String(warning));
   }
 
   it.each<[string, Method]>([
@@ -89,23 +83,18 @@ describe('a failure that nothing awaits', () => {
     ['a step in flow.all', async (flow) => void flow.all([charge(flow)])],
     ['a step in a scope', async (flow) => (void flow.scope('pay', () => charge(flow)), ship(flow))],
     ['a child', async (flow) => void flow.child(failing, null)],
-  ])('is shown by the test kit without a logger: %s', async (_, run) => {
-    expect(await visibleWarnings(run)).toEqual([
-      expect.stringMatching(/^testWorkflow: .*never awaited.*"workflow":"order".*card declined.*"count":1/),
-    ]);
+  ])('fails the test: %s', async (_, run) => {
+    await expect(runToEnd(run)).rejects.toThrow(/blocked.*never awaited.*card declined/);
   });
 
-  it('is shown by testRuntime without a logger', async () => {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  it('blocks the run in testRuntime', async () => {
     const run: Method = async (flow) => void charge(flow);
     const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run });
     await using kit = await testRuntime({ workflows: { store: memoryWorkflowStore(), definitions: [order] } });
-    await kit.workflows.start(order, { id: '1', input: null });
+    const handle = await kit.workflows.start(order, { id: '1', input: null });
     await kit.settled();
 
-    expect(emitWarning.mock.calls.map(([warning]) => String(warning))).toEqual([
-      expect.stringMatching(/^testRuntime: .*never awaited.*card declined/),
-    ]);
+    expect((await handle.describe())?.error?.message).toMatch(/never awaited.*card declined/);
   });
 
   it.each<[string, Method]>([
@@ -121,7 +110,7 @@ describe('a failure that nothing awaits', () => {
     ],
     ['is the cancellation of a scope', async (flow) => (flow.scope('pay', () => ship(flow)).cancel(), ship(flow))],
   ])('is not reported if it %s', async (_, run) => {
-    expect(await visibleWarnings(run)).toEqual([]);
+    await expect(runToEnd(run)).resolves.toBeUndefined();
   });
 });
 
@@ -141,16 +130,14 @@ describe.each([true, false])('a misplaced decorator (experimentalDecorators: %s)
     return load(...Object.values(imports));
   }
 
-  it('causes a warning for @Subscribe in a workflow class', async () => {
-    const { logger, problems } = problemLog();
-    await (await testWorkflow(compile(WORKFLOW, SUBSCRIBE), { logger })).close();
-    expect(problems()).toMatch(/^@Subscribe has no effect.*workflow: 'orders' }$/);
+  it('is rejected for @Subscribe in a workflow class', async () => {
+    await expect(testWorkflow(compile(WORKFLOW, SUBSCRIBE))).rejects.toThrow('class Orders: @Subscribe has no effect');
   });
 
-  it('causes a warning for @Signal in a handler class', async () => {
-    const { logger, problems } = problemLog();
-    await (await testRuntime({ handlers: [compile(HANDLER, SUBSCRIBE + SIGNAL)], logger })).close();
-    expect(problems()).toMatch(/^@Signal, @Query and @Update have no effect.*handler: 'Orders' }$/);
+  it('is rejected for @Signal in a handler class', async () => {
+    await expect(testRuntime({ handlers: [compile(HANDLER, SUBSCRIBE + SIGNAL)] })).rejects.toThrow(
+      '@Signal, @Query and @Update have no effect in a @Handler class',
+    );
   });
 
   it('causes no warning for a class that is both a workflow and a handler', async () => {

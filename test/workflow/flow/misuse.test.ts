@@ -62,27 +62,26 @@ it.each(CALLS)('%s blocks the workflow with an explanation', async (_what, run, 
   });
 });
 
-it.each<[string, (flow: ExtendedFlow) => Promise<unknown>, string]>([
-  ['in a step that does not await it', (flow) => flow.step('a', () => void flow.continueAsNew(1)), 'completed'],
-  ['in a step that awaits it', (flow) => flow.step('a', () => flow.continueAsNew(1)), 'running'],
+it.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
+  ['in a step that does not await it', (flow) => flow.step('a', () => void flow.continueAsNew(1))],
+  ['in a step that awaits it', (flow) => flow.step('a', () => flow.continueAsNew(1))],
   [
     'after a non-flow promise',
     async (flow) => {
       await new Promise<void>((resolve) => void flow.step('a', () => resolve()));
       return flow.continueAsNew(1);
     },
-    'completed',
   ],
-])('flow.continueAsNew %s causes a warning', async (_where, first, status) => {
-  const run = async (flow: ExtendedFlow, n: number) => (n === 0 ? first(flow) : 'second run');
-  const Job = defineWorkflow({ name: 'job', version: 1, input: z.number(), run });
-  const { logger, problems } = problemLog();
-  await using test = await testWorkflow(Job, { logger });
-  await test.start(Job, { id: '1', input: 0 });
-  await test.advanceBy(seconds(1));
+])('flow.continueAsNew %s blocks the workflow until it is corrected', async (_where, first) => {
+  const job = (begin: typeof first) =>
+    defineWorkflow({ name: 'job', version: 1, input: z.number(), run: async (flow, n) => (n === 0 ? begin(flow) : 'second run') });
+  await using test = await testWorkflow(job(first));
+  await test.start('job', { id: '1', input: 0 });
+  await expect(test.result('job', '1')).rejects.toThrow(/blocked.*flow.continueAsNew\(\) was called inside a step/);
 
-  expect((await test.describe(Job, '1'))?.status).toBe(status);
-  expect(problems()).toContain('flow.continueAsNew() was called inside a step');
+  await test.restart(job((flow) => flow.step('a', () => undefined).then(() => flow.continueAsNew(1))));
+
+  expect(await test.result('job', '1')).toBe('second run');
 });
 
 const CHANGED: readonly [string, () => unknown, string][] = [

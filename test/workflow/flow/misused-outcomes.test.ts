@@ -1,4 +1,4 @@
-// An outcome has no effect in workflow code. The worker says so, and leaves the result of the run as it is.
+// An outcome has no effect in workflow code. A run that returns one in order to fail is blocked.
 import { defer, dependencyDown, fatal, minutes, poison, retry, retryAfter, skip, success } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
@@ -6,7 +6,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { problemLog } from '../../support/problem-log.js';
 
-const WARNING = 'workflow returned an outcome';
 const DUPLICATE = { code: '23505', message: 'duplicate key', details: 'Key (email)=(ann@example.com)' };
 
 async function runAfterCharge(finish: (flow: ExtendedFlow) => unknown) {
@@ -32,13 +31,12 @@ const throwing = (value: unknown) => (): never => {
 };
 
 it.each([poison('no address'), retry(), retryAfter(1), defer(1), dependencyDown('bank'), fatal('no key')])(
-  'a workflow that returns the outcome $kind completes without compensation, and the worker warns once',
+  'a workflow that returns the outcome $kind is blocked without compensation',
   async (outcome) => {
     const { status, steps, log } = await runAfterCharge(() => outcome);
 
-    expect(status).toBe('completed');
+    expect(status).toBe('blocked');
     expect(steps).toEqual(['charge']);
-    expect(log.split(WARNING)).toHaveLength(2);
     expect(log).toContain('throw flow.failure(reason)');
   },
 );

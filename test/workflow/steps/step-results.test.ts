@@ -16,18 +16,20 @@ class Answer {
   }
 }
 
-it.each(['text', 'parts'] as const)('warns of reading "%s" after a replay only if it is a getter', async (field) => {
+it.each(['text', 'parts'] as const)('blocks at a read of "%s" after a replay only if it is a getter', async (field) => {
   const job = define(async (flow) => {
     const [answer] = await flow.step('ask', () => [new Answer()] as const);
     await flow.sleep('nap', hours(1));
     return [answer[field], Object.keys(answer)];
   });
-  const { logger, problems } = problemLog();
-  await using test = await testWorkflow(job, { logger });
+  await using test = await testWorkflow(job);
   await test.start(job, { id: 'a', input: null });
 
-  expect(await test.result(job, 'a')).toEqual([field === 'text' ? undefined : ['hello'], ['parts']]);
-  expect(/read a getter.*step "ask".*field: 'text'/s.test(problems())).toBe(field === 'text');
+  const outcome = await test.result(job, 'a').catch(String);
+
+  expect(outcome).toEqual(
+    field === 'text' ? expect.stringMatching(/blocked.*"text" of the result of step "ask"/) : [['hello'], ['parts']],
+  );
 });
 
 it('records no result for a step that caught the error of a nested step, and runs it again once it is corrected', async () => {

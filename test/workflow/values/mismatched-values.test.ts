@@ -123,21 +123,3 @@ it('an update that its validator rejects leaves nothing in the history', async (
   expect(JSON.stringify(await handle.history())).not.toContain('a large amount');
 });
 
-it('a replay does not repeat the warning of a lost getter', async () => {
-  const warnings = captureWarnings('read a getter');
-  class Order {
-    readonly cents = 5;
-    get total(): number {
-      return this.cents;
-    }
-  }
-  const run: Code = async (flow) => {
-    const { total } = await flow.step('load', () => new Order());
-    return [total, await flow.signal('close')];
-  };
-  const { endingAt, fleet } = await play(run, { 1: deploy(run), 2: signal('close') });
-
-  expect(await endingAt(3)).toBe('completed in minute 2');
-  expect(fleet.logs.filter(({ fields }) => fields['field'] === 'total')).toHaveLength(1);
-  expect(warnings).toHaveLength(1);
-});

@@ -1,10 +1,8 @@
-// A worker names the fields that a schema drops, looks up or transforms twice.
+// A worker names the fields that a schema drops or looks up.
 import { topic } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import {
   defineWorkflow,
-  resolveOn,
-  signalOn,
   startOn,
   type ExtendedFlow,
   type WorkflowOptions,
@@ -72,37 +70,3 @@ it.each<[string, z.ZodType, string[]]>([
   expect(await warnedFields('may hold a secret', { input }, { name: 'acme' })).toEqual(expected);
 });
 
-const Order = z.object({ amount: z.number().transform((euros) => euros * 100) });
-const orders = topic('orders', { payload: Order });
-const id = ({ key }: { readonly key?: string | undefined }) => key!;
-const copy = ({ payload }: { readonly payload: object }) => ({ ...payload });
-
-it.each<[string, string[], Partial<WorkflowOptions>, Run?]>([
-  ['an input function', ['amount'], { input: Order, triggers: [startOn(orders, { id, input: copy })] }],
-  ['a derived schema', ['amount'], { input: Order.extend({}), triggers: [startOn(orders, { id })] }],
-  [
-    'a payload function',
-    ['amount'],
-    { signals: { paid: Order }, triggers: [signalOn(orders, { id, signal: 'paid', payload: copy })] },
-  ],
-  [
-    'the schema of one wait',
-    ['amount'],
-    { triggers: [signalOn(orders, { id, signal: 'paid' })] },
-    (flow) => flow.signal('paid', { payload: Order }),
-  ],
-  [
-    'the derived schema of a callback',
-    ['amount'],
-    { triggers: [resolveOn(orders, { key: id, callback: 'paid' })] },
-    async (flow) => (await flow.callback('paid', { key: flow.id, payload: Order.extend({}) })).result,
-  ],
-  ['a shared schema', [], { input: Order, triggers: [startOn(orders, { id })] }],
-  [
-    'a function that converts back',
-    [],
-    { input: Order, triggers: [startOn(orders, { id, input: ({ payload }) => ({ amount: payload.amount / 100 }) })] },
-  ],
-])('with %s, the fields that are transformed twice are %j', async (_, expected, options, run?: Run) => {
-  expect(await warnedFields('transformed twice', options, { amount: 5 }, run)).toEqual(expected);
-});
