@@ -82,7 +82,9 @@ export function readHandlerClass(
   const options: ClassOptions = { ...metadata.defaults };
   const check = new OptionChecker(`class ${name}`);
   if (hasStrayWorkflowMethod(handlerClass)) {
-    check.problem('@Signal, @Query and @Update have no effect in a @Handler class; move the method to a @Workflow class');
+    check.problem(
+      '@Signal, @Query and @Update have no effect in a @Handler class; move the method to a @Workflow class',
+    );
   }
   check.nonEmptyString('name', options.name);
   check.oneOf('scope', options.scope, ['singleton', 'message']);

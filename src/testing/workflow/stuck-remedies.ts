@@ -28,7 +28,11 @@ async function describeBlockedDescendant(store: WorkflowStore, ancestor: Workflo
   return blocked && `Its descendant ${describeKey(blocked)} is blocked: ${blocked.error?.message}`;
 }
 
-async function findDescendant(store: WorkflowStore, ancestor: WorkflowKey, status: 'stuck' | 'blocked'): Promise<WorkflowRecord | undefined> {
+async function findDescendant(
+  store: WorkflowStore,
+  ancestor: WorkflowKey,
+  status: 'stuck' | 'blocked',
+): Promise<WorkflowRecord | undefined> {
   for (const halted of await store.list({ status, limit: MAX_CHECKED_WORKFLOWS })) {
     // Reused ids can form a cycle.
     const visited = new Set<string>();

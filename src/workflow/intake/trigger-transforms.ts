@@ -8,7 +8,13 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { TriggerById } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
 import { isChangedBySecondParse, parseOnce, withMissingFields } from '../values/parsed-values.js';
-import { describeSecondTransform, findRepeatedTransforms, findTransformedFields, withoutTransforms, type TransformedField } from '../values/transformed-fields.js';
+import {
+  describeSecondTransform,
+  findRepeatedTransforms,
+  findTransformedFields,
+  withoutTransforms,
+  type TransformedField,
+} from '../values/transformed-fields.js';
 import { valueAt, type ValuePath } from '../values/value-paths.js';
 
 interface TriggerPayload {

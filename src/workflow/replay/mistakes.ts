@@ -115,7 +115,8 @@ export class Mistakes {
     const wasBlocked = this.#host.problem !== undefined;
     const remedy = command.scope === undefined ? 'catch the error' : 'catch the error inside its scope';
     const reason = toError(toError(first).cause).message;
-    if (!this.block(`${describeCommand(command)} was rejected; correct the value, or ${remedy}: ${reason}`)) return false;
+    if (!this.block(`${describeCommand(command)} was rejected; correct the value, or ${remedy}: ${reason}`))
+      return false;
     if (!wasBlocked) this.rejectedCommands = errors.flatMap((error) => this.#commandByRejection.get(error) ?? []);
     return true;
   }

@@ -22,7 +22,12 @@ import type { JournalFormat } from './journal-format.js';
 import { findInputEntry, parseKept, parseOnce, readParsed, type ParseResult } from '../values/parsed-values.js';
 import { findRecordedSecrets } from '../values/recorded-secrets.js';
 import { findStrippedFields } from '../values/stripped-fields.js';
-import { describeSecondTransform, findRepeatedTransforms, findTransformedFields, type TransformedField } from '../values/transformed-fields.js';
+import {
+  describeSecondTransform,
+  findRepeatedTransforms,
+  findTransformedFields,
+  type TransformedField,
+} from '../values/transformed-fields.js';
 
 const RECORDED_SECRET_WARNING =
   'workflow history records a field that a schema adds and that may hold a secret; if it does, rotate the secret, pass a name through the schema and look the service up inside a step';

@@ -5,12 +5,7 @@ import { deferred } from '../../core/base/waits.js';
 import type { JournalNote } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { ScopeOptions } from '../define/definition.js';
-import {
-  WorkflowError,
-  isTimeout,
-  scopeCancelledError,
-  timedOutError,
-} from '../define/workflow-errors.js';
+import { WorkflowError, isTimeout, scopeCancelledError, timedOutError } from '../define/workflow-errors.js';
 import { CancellationScope } from './cancellation-scope.js';
 import type { Command } from './command.js';
 import type { SleepWork, WorkflowCommandSpec } from './command-specs.js';

@@ -9,7 +9,11 @@ export interface TransformedField {
   readonly after: unknown;
 }
 
-export function findTransformedFields(before: unknown, after: unknown, path: ValuePath = []): readonly TransformedField[] {
+export function findTransformedFields(
+  before: unknown,
+  after: unknown,
+  path: ValuePath = [],
+): readonly TransformedField[] {
   if (isContainer(before) && isContainer(after)) {
     return Object.entries(before).flatMap(([name, part]) => findTransformedFields(part, after[name], [...path, name]));
   }

@@ -74,7 +74,12 @@ it.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
   ],
 ])('flow.continueAsNew %s blocks the workflow until it is corrected', async (_where, first) => {
   const job = (begin: typeof first) =>
-    defineWorkflow({ name: 'job', version: 1, input: z.number(), run: async (flow, n) => (n === 0 ? begin(flow) : 'second run') });
+    defineWorkflow({
+      name: 'job',
+      version: 1,
+      input: z.number(),
+      run: async (flow, n) => (n === 0 ? begin(flow) : 'second run'),
+    });
   await using test = await testWorkflow(job(first));
   await test.start('job', { id: '1', input: 0 });
   await expect(test.result('job', '1')).rejects.toThrow(/blocked.*flow.continueAsNew\(\) was called inside a step/);

@@ -83,7 +83,10 @@ describe('a signal handler that is still running', () => {
     const order = await returnedOrder(closing(handler));
     await order.expectBlocked(REMEDY);
 
-    expect([await order.deploy(closing(handler, true)), order.shop.effects]).toEqual(['completed', ['charge', 'refund']]);
+    expect([await order.deploy(closing(handler, true)), order.shop.effects]).toEqual([
+      'completed',
+      ['charge', 'refund'],
+    ]);
   });
 
   it('lets the run complete once it no longer awaits its work', async () => {

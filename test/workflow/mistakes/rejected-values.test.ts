@@ -148,7 +148,14 @@ describe("a child's input that fails its schema", () => {
 
 it('a rejected request of a remote step blocks the run, and is sent after the fix', async () => {
   const shop = new Shop();
-  const handlers = [defineHandler({ source: notes, name: 'notes', subscription: 'notes', handle: (message) => stepResult(message, 'noted') })];
+  const handlers = [
+    defineHandler({
+      source: notes,
+      name: 'notes',
+      subscription: 'notes',
+      handle: (message) => stepResult(message, 'noted'),
+    }),
+  ];
   const orderWith = (note: string) =>
     workflow('order', async (flow) => {
       await shop.book(flow, 'charge');

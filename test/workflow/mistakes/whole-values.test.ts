@@ -1,7 +1,14 @@
 // A value reaches workflow code whole and transformed once, or the run blocks.
 import { days, hours, minutes, poison, topic } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, resolveOn, signalOn, startOn, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
+import {
+  defineWorkflow,
+  resolveOn,
+  signalOn,
+  startOn,
+  type ExtendedFlow,
+  type WorkflowOptions,
+} from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../../stories/support/story.js';
@@ -143,7 +150,10 @@ describe('a transform from euros to cents', () => {
     const fleet = await startFleet(running(order(1), payment), { workers: 1 });
     const handle = await fleet.workflows.start('order', { id: 'A', input: FIRST });
     await fleet.advanceBy(hours(1));
-    expect(await handle.describe()).toMatchObject({ status: 'blocked', error: { message: expect.stringContaining(REMEDY) as string } });
+    expect(await handle.describe()).toMatchObject({
+      status: 'blocked',
+      error: { message: expect.stringContaining(REMEDY) as string },
+    });
 
     await fleet.deploy(running(order(100), payment));
     await fleet.advanceBy(minutes(15));
@@ -163,7 +173,10 @@ describe('a transform from euros to cents', () => {
   const plans = topic('plans', { payload: planSchema() });
   const id = () => 'A';
 
-  async function afterMessage(options: Partial<WorkflowOptions>, run: (flow: ExtendedFlow, input: never) => Promise<unknown>) {
+  async function afterMessage(
+    options: Partial<WorkflowOptions>,
+    run: (flow: ExtendedFlow, input: never) => Promise<unknown>,
+  ) {
     const order = defineWorkflow({ name: 'order', version: 1, input: z.unknown(), ...options, run: run as never });
     const fleet = await startFleet(running(order), { workers: 1 });
     if (options.input === undefined) await fleet.workflows.start('order', { id: 'A', input: null });
@@ -203,7 +216,8 @@ describe('a transform from euros to cents', () => {
     {
       wait: 'callback',
       trigger: resolveOn(plans, { key: id, callback: 'paid' }),
-      receive: async (flow: ExtendedFlow, payload?: typeof Plan) => (await flow.callback('paid', { key: 'A', payload })).result,
+      receive: async (flow: ExtendedFlow, payload?: typeof Plan) =>
+        (await flow.callback('paid', { key: 'A', payload })).result,
     },
   ])('blocks a $wait whose schema repeats it, until that schema is removed', async ({ trigger, receive }) => {
     const { fleet, record } = await afterMessage({ triggers: [trigger] }, (flow) => receive(flow, Plan));

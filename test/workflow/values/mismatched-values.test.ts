@@ -122,4 +122,3 @@ it('an update that its validator rejects leaves nothing in the history', async (
   await expect(handle.update('add', 'a large amount')).rejects.toThrow('too much');
   expect(JSON.stringify(await handle.history())).not.toContain('a large amount');
 });
-

@@ -1,12 +1,7 @@
 // A worker names the fields that a schema drops or looks up.
 import { topic } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import {
-  defineWorkflow,
-  startOn,
-  type ExtendedFlow,
-  type WorkflowOptions,
-} from 'pulsework/workflow';
+import { defineWorkflow, startOn, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 
@@ -69,4 +64,3 @@ it.each<[string, z.ZodType, string[]]>([
 ])('the warnings of recorded strings, for a schema that returns %s', async (_, input, expected) => {
   expect(await warnedFields('may hold a secret', { input }, { name: 'acme' })).toEqual(expected);
 });
-
