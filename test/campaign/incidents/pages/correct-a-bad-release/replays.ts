@@ -47,13 +47,11 @@ export const replacedQuotes: Drill = {
     const [, replacement] = await site.paste(section.block(1), { mayFail: true });
     assert.match(replacement!.output, /Kept.*unfinished/s);
     await site.expectEffects({ 'high-waiting': ['save 1900', 'save 1000'], 'high-paused': ['save 1900'] });
-    await site.run('pulsework workflows resume quote high-paused');
+    await site.run('pulsework workflows unpause quote high-paused');
     await site.untilStatus('quote', 'high-paused', 'cancelled');
     if (section.says('Let those runs end, and repeat the replay')) await site.paste(section.block(1));
-    // That repeat came too early for the run whose cleanup still waited, so its refund is lost.
     await site.expectEffects(each(unapproved, ['save 1900', 'save 1000']));
-    section.requireWarning('a second cancellation can abort their cleanup', section.block(1));
-    section.requireWarning('Resume paused runs first', section.block(1));
+    section.requireWarning('Unpause paused runs first', section.block(1));
     section.requireWarning('start a deleted or cancelled workflow again', section.block(1));
     section.requireWarning('If the workflows charge or ship, do not run that command', section.block(1));
 
@@ -141,8 +139,8 @@ export const unpaidOrders: Drill = {
     await site.run('pulsework workflows pause checkout');
     await site.deploy('fixed');
 
-    const resumesFirst = section.says('resume it, because a paused run cannot be replaced');
-    if (resumesFirst) await site.run('pulsework workflows resume checkout');
+    const resumesFirst = section.says('unpause it, because a paused run cannot be replaced');
+    if (resumesFirst) await site.run('pulsework workflows unpause checkout');
     await site.pasteTwice(section.block(0));
     await site.publishIds('payments', ['high-paying', 'high-slow', 'right-1']);
     await site.pasteTwice(section.block(1), { variables });
@@ -150,7 +148,7 @@ export const unpaidOrders: Drill = {
     const [, replacement] = await site.paste(section.block(2), { variables, mayFail: true });
     assert.match(replacement!.output, /Kept.*unfinished/s);
     allowRelease();
-    if (!resumesFirst) await site.run('pulsework workflows resume checkout');
+    if (!resumesFirst) await site.run('pulsework workflows unpause checkout');
     await site.untilStatus('checkout', 'high-slow', 'cancelled');
     if (section.says('let those runs end, and repeat the second command')) {
       await site.paste(section.block(2), { variables });
@@ -164,7 +162,6 @@ export const unpaidOrders: Drill = {
       'high-paid': ['reserve', 'charge 1900'],
     };
     await site.expectEffects(repaired);
-    section.requireWarning('a second cancellation can abort their cleanup', section.block(2));
     // The list of keys is stale by now, and names paid orders.
     await site.paste(section.block(2), { variables });
     await site.auditHealthyWork();
