@@ -93,11 +93,14 @@ export class ReceivedValues {
    * Call with the result of `parse` for a wait, if the schema of a trigger's topic has already transformed the value.
    * @returns whether it blocked the run
    */
-  blockOnSecondTransform(wait: Command, stored: unknown, checked: ParseResult): boolean {
-    const [field] = 'parsed' in checked ? findTransformedFields(stored, checked.parsed.value) : [];
-    if (field === undefined) return false;
+  async blockOnSecondTransform(wait: Command, stored: unknown, checked: ParseResult): Promise<boolean> {
+    if (wait.resultSchema === undefined || !('parsed' in checked)) return false;
+    const transformed = findTransformedFields(stored, checked.parsed.value);
+    // A transform such as `trim()` does no harm twice.
+    const [path] = await findRepeatedTransforms(wait.resultSchema, checked.parsed.value, transformed);
+    if (path === undefined) return false;
     const remedy = `the schema of its trigger's topic has run, so remove the transform from the "payload" option of the wait`;
-    this.#host.block(`the payload for ${JSON.stringify(wait.name)} ${describeSecondTransform(field.path, remedy)}`);
+    this.#host.block(`the payload for ${JSON.stringify(wait.name)} ${describeSecondTransform(path, remedy)}`);
     return true;
   }
 

@@ -5,7 +5,6 @@ import { testWorkflow } from 'pulsework/testing';
 import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { problemLog } from '../../support/problem-log.js';
 
 type Loose = Record<string, (...args: unknown[]) => Promise<unknown>>;
 

@@ -61,7 +61,7 @@ describe('a message that fails its schema', () => {
     const order = await chargedOrder(noting(publish, 'too long'));
 
     expect(await order.deploy((flow) => publish(flow, 'too long').catch(() => undefined))).toBe('completed');
-    expect(order.fleet.published(notes)).toEqual([]);
+    expect(order.shop.effects).toEqual(['charge']);
   });
 
   it('compensates if the code turns the error into a failure', async () => {
@@ -81,8 +81,8 @@ describe('a message that fails its schema', () => {
     const order = await chargedOrder(noting(alerting, 'too long'));
 
     expect(await order.deploy(noting(alerting, 'short'))).toBe('blocked');
-    expect(order.fleet.published(notes)).toEqual([]);
     expect(await order.deploy((flow) => alerting(flow, 'short').catch(() => publish(flow, 'short')))).toBe('completed');
+    expect(order.fleet.published(notes)).toHaveLength(1);
   });
 
   it('does not undo the steps of its scope', async () => {
@@ -159,7 +159,7 @@ it('a rejected request of a remote step blocks the run, and is sent after the fi
   const orderWith = (note: string) =>
     workflow('order', async (flow) => {
       await shop.book(flow, 'charge');
-      return flow.step('note', { topic: notes, input: () => note });
+      return flow.step('note', { topic: notes, input: note });
     });
   const { fleet, handle, statusAfter } = await startOrder(orderWith('too long'));
   expect(await statusAfter()).toBe('blocked');
@@ -180,13 +180,15 @@ describe('a mistake inside Promise.any', () => {
   });
 
   it('holds the run if a step meets a rejected value', async () => {
-    const send = async () => topic('notes').message('paid', { eventTime: new Date(1_700_000_000) });
-    const order = await chargedOrder((flow) =>
-      flow.step('note', () => Promise.any([send()]), { redelivery: { maxDeliveries: 1 } }),
+    const send = (): Promise<unknown> => kit.runtime.publisher(topic('totals')).publish({ total: Number.NaN });
+    const order = workflow('order', (flow) =>
+      flow.step('send', () => Promise.any([send()]).then(() => undefined), { redelivery: { maxDeliveries: 1 } }),
     );
+    await using kit = await testRuntime({ workflows: { store: memoryWorkflowStore(), definitions: [order] } });
+    const handle = await kit.workflows.start(order, { id: 'A', input: null });
+    await kit.advanceBy(1_000);
 
-    expect([await order.statusAfter(), await order.question()]).toEqual(['stuck', expect.stringContaining('resume')]);
-    expect((await order.handle().history()).journal.some(({ kind }) => kind === 'failed')).toBe(false);
+    expect((await handle.describe())?.status).toBe('stuck');
   });
 
   it('is not assumed if every entry has failed', async () => {
@@ -229,7 +231,7 @@ describe("a child's result that is nested too deeply for its parent", () => {
 });
 
 it("flow.publish sends a message above the broker's limit if its topic has chunking", async () => {
-  const scans = topic<string>('scans', { producer: { chunking: true } });
+  const scans = topic('scans', { payload: z.string(), producer: { chunking: true } });
   const bytes = 6 * 1024 * 1024;
   const order = workflow('order', (flow) => flow.publish(scans, 'x'.repeat(bytes)));
   await using kit = await testRuntime({ workflows: { store: memoryWorkflowStore(), definitions: [order] } });

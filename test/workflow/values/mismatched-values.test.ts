@@ -15,7 +15,6 @@ import {
   type Code,
   type Spec,
 } from '../../support/workflow/timed-run.js';
-import { captureWarnings } from '../../support/process-warnings.js';
 
 it('the result of a child that does not match its schema arrives as it is, with a warning', async () => {
   const quote = workflowContract({ name: 'quote', version: 1, input: z.null(), result: z.number() });

@@ -1,7 +1,7 @@
 // A worker names the fields that a schema drops or looks up.
 import { topic } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import { defineWorkflow, startOn, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
+import { defineWorkflow, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 

@@ -144,9 +144,18 @@ async function effectOfSignal(
   const schema = waiting === undefined ? execution.workflow.options.signals?.[name] : waiting.resultSchema;
   const checked = await parseSignal(signal, schema, execution);
   if ('problem' in checked) return { dropReason: checked.problem };
+  const isOfTopic = waiting !== undefined && hasSchemaOfTopic(waiting, execution);
+  if (isOfTopic && (await execution.values.blockOnSecondTransform(waiting, payload, checked))) return undefined;
   const value = { eventId, ...(payload !== undefined && { value: payload }), ...checked };
   if (waiting === undefined) return { entry: createNoteEntry({ kind: 'signal', name, ...value }, atMs) };
   return { entry: { kind: 'completed', at: waiting.at, atMs, ...value } };
+}
+
+/** A trigger cannot know that one wait has the schema of its topic, and stores the output of that schema. */
+function hasSchemaOfTopic({ name, resultSchema }: Command, { workflow }: Execution): boolean {
+  const { signals, triggers = [] } = workflow.options;
+  if (resultSchema === signals?.[name]) return false;
+  return triggers.some((each) => each.kind === 'signal' && each.signal === name && each.topic.schema === resultSchema);
 }
 
 export async function parseSignal(
@@ -154,15 +163,11 @@ export async function parseSignal(
   schema: StandardSchemaV1 | undefined,
   execution: Execution,
 ): Promise<ParseResult> {
-  const { signals, version, triggers = [] } = execution.workflow.options;
+  const { signals, version } = execution.workflow.options;
   // The schema of a single wait has never accepted the signal, and older journals parse it again on each replay.
   const staysAccepted = schema === signals?.[name] && execution.has('recordsDecisions');
   const acceptance = staysAccepted ? accepted?.find((each) => each.version === version) : undefined;
   const checked = await execution.parse(schema, payload);
-  const isOfTopic = triggers.some(
-    (each) => each.kind === 'signal' && each.signal === name && each.topic.schema === schema,
-  );
-  if (isOfTopic && schema !== signals?.[name]) execution.values.warnOfSecondTransform(payload, checked);
   return orAccepted(checked, acceptance);
 }
 
@@ -250,6 +255,11 @@ async function effectOfChildResult(
   return { commandsToResend: resends, entry: { ...entry, ...checked } };
 }
 
+/** A reply answers a start or a request for a result, so its error is not that of an attached child's code. */
+function isValueRejection({ isReply, error }: ChildResult): boolean {
+  return isReply === true && (error?.code === 'WORKFLOW_VALUE_INVALID' || error?.code === 'PUBLISH_REFUSED');
+}
+
 function toChildResultEntry(execution: Execution, end: ChildResult, atMs: number): JournalEntry | undefined {
   const command = execution.commands[end.at];
   if (!isChild(command) || command.state !== 'open') return undefined;
@@ -261,6 +271,9 @@ function toChildResultEntry(execution: Execution, end: ChildResult, atMs: number
   // A wait for the result of another workflow is not responsible for its work.
   const { hasCompensations, unknownEffect }: LeftWork = awaits === undefined ? end : {};
   const about = { at, atMs, ...(hasCompensations && { hasCompensations }) };
-  if (error !== undefined) return { kind: 'failed', ...about, error, ...(unknownEffect && { unknownEffect }) };
+  if (error !== undefined) {
+    const rejection = isValueRejection(end) && { isValueRejected: true as const };
+    return { kind: 'failed', ...about, error, ...(unknownEffect && { unknownEffect }), ...rejection };
+  }
   return { kind: 'completed', ...about, ...(value !== undefined && { value }), ...(lostGetters && { lostGetters }) };
 }

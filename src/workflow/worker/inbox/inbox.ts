@@ -115,6 +115,7 @@ export class Inbox {
           ? await this.#takeItem(item, seq, execution, environment)
           : !seenCollectors.has(collector) && (await this.#takeBatch(collector, execution, environment.nowMs));
       if (applied) return applied;
+      if (execution.problem !== undefined) break;
       if (collector !== undefined) seenCollectors.add(collector);
     }
     return undefined;

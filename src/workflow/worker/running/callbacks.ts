@@ -74,7 +74,7 @@ export async function takeKeyEvent(
     const { value, isTransformed = false } = own;
     const isParsed = isTransformed && hasSchemaOfTopic(wait, execution);
     const checked = await execution.parse(isParsed ? undefined : wait.resultSchema, value);
-    if (isTransformed && execution.values.blockOnSecondTransform(wait, value, checked)) return undefined;
+    if (isTransformed && (await execution.values.blockOnSecondTransform(wait, value, checked))) return undefined;
     if ('problem' in checked) {
       const fields = { workflow: lease.key.name, id: lease.key.id, callback: wait.name, reason: checked.problem };
       deps.logger.warn('workflow callback ignores an event with its key: it does not match the schema', fields);

@@ -151,7 +151,11 @@ export class RunInputs {
     const { item, seq, entry, expiredStep, commandsToResend = [], isKeptForNextRun } = applied;
     const { writer } = this.#leased;
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
-    if (item.kind === 'barrier' && item.callbackKey !== undefined) await this.#answerCallbacks(item.callbackKey);
+    if (item.kind === 'barrier' && item.callbackKey !== undefined) {
+      await this.#answerCallbacks(item.callbackKey);
+      // The notice stays in the inbox, so that corrected code looks for its answer again.
+      if (this.#execution.problem !== undefined) return;
+    }
     this.#logEventProblems(applied);
     if (isKeptForNextRun !== true) writer.pending.consumedInboxSeqs.push(seq);
     for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);

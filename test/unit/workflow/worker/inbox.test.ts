@@ -1,5 +1,5 @@
 // Which event of an inbox a run receives next, and what each kind of event means for it.
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
 import { createCallbackWakeUp } from '../../../../src/workflow/records/barrier-event.js';
@@ -206,22 +206,6 @@ describe('the schema of a signal', () => {
       expect('problem' in (await parseSignal(accepted(version), schema, execution))).toBe(isDropped);
     },
   );
-
-  it.each([
-    ['its own trigger', { kind: 'signal', signal: 'go', topic: { schema: ofWait } }, ofWait, 1],
-    ['the trigger of another signal', { kind: 'signal', signal: 'stop', topic: { schema: ofWait } }, ofWait, 0],
-    ['no trigger', { kind: 'signal', signal: 'go', topic: { schema: declared } }, ofWait, 0],
-    ['the definition too', { kind: 'signal', signal: 'go', topic: { schema: declared } }, declared, 0],
-  ])('is checked for a second transform only if a wait shares it with %s', async (_, trigger, schema, count) => {
-    const execution = await begun(forever, {
-      options: { triggers: [trigger], signals: { go: declared, never: declared } },
-    });
-    const check = vi.spyOn(execution.values, 'warnOfSecondTransform');
-
-    await parseSignal(accepted(1), schema, execution);
-
-    expect(check).toHaveBeenCalledTimes(count);
-  });
 });
 
 it('a signal does not start its handler after the method has returned', async () => {
