@@ -238,5 +238,5 @@ it("flow.publish sends a message above the broker's limit if its topic has chunk
   await kit.workflows.start(order, { id: 'A', input: null });
   await kit.advanceBy(1_000);
 
-  expect(kit.published(scans).map(({ payload }) => payload.length)).toEqual([bytes]);
+  expect(kit.published(scans).map(({ payload }) => String(payload).length)).toEqual([bytes]);
 });
