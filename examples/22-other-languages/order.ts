@@ -1,6 +1,6 @@
 // The order workflow. Another service charges the card, packs the parcel and may cancel the order.
 import { minutes, topic } from 'pulsework';
-import { defineWorkflow, signalOn, workflowContract, type ExtendedFlow } from 'pulsework/workflow';
+import { cancelOn, defineWorkflow, workflowContract } from 'pulsework/workflow';
 import { z } from 'zod';
 
 const Order = z.object({ card: z.string(), cents: z.int().positive() });
@@ -15,39 +15,27 @@ export const order = workflowContract({
   name: 'order',
   version: 1,
   input: Order,
-  signals: { packed: Parcel, cancelled: z.unknown() },
+  signals: { packed: Parcel },
 });
 
 export function orderWorkflow({ chargeTimeoutMs = minutes(1), coolingOffMs = minutes(10) } = {}) {
-  async function fulfil(flow: ExtendedFlow<typeof order>, input: z.infer<typeof Order>) {
-    const paymentId = await flow.step(
-      'charge',
-      { topic: payments, input: { charge: input }, result: z.string() },
-      {
-        timeoutMs: chargeTimeoutMs,
-        compensate: { topic: payments, input: (id) => ({ refund: id }) },
-      },
-    );
-    const { parcel } = await flow.signal('packed');
-    await flow.sleep('cooling off', coolingOffMs);
-    await flow.publish(shipments, { parcel });
-    return { paymentId, parcel };
-  }
-
   return defineWorkflow({
     ...order,
     publishes: [payments, shipments],
-    triggers: [
-      signalOn(cancellations, {
-        signal: 'cancelled',
-        id: ({ payload }) => payload.orderId,
-        eventId: ({ payload }) => payload.orderId, // An order is cancelled only once
-      }),
-    ],
-    run(flow, input) {
-      const work = flow.scope('fulfil', () => fulfil(flow, input));
-      flow.onSignal('cancelled', () => work.cancel());
-      return work;
+    triggers: [cancelOn(cancellations, { id: ({ payload }) => payload.orderId })],
+    async run(flow, input) {
+      const paymentId = await flow.step(
+        'charge',
+        { topic: payments, input: { charge: input }, result: z.string() },
+        {
+          timeoutMs: chargeTimeoutMs,
+          compensate: { topic: payments, input: (id) => ({ refund: id }) },
+        },
+      );
+      const { parcel } = await flow.signal('packed');
+      await flow.sleep('cooling off', coolingOffMs);
+      await flow.publish(shipments, { parcel });
+      return { paymentId, parcel };
     },
   });
 }

@@ -17,6 +17,8 @@ export interface RuntimeExtension {
   start(): void;
   /** Called when the subscription of one of its handlers pauses or resumes, for any reason. */
   onPauseChanged?(handler: string, isPaused: boolean): void;
+  /** Called when one of its handlers loses or regains its consumer of a topic or partition. */
+  onConnectionChanged?(handler: string, topic: string, isConnected: boolean): void;
   memoryHolders?(): readonly MemoryHolder[];
   /** Stops accepting work and resolves when running work ends. Runs concurrently with the handlers' drain. */
   drain(): Promise<void>;

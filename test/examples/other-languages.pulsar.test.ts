@@ -133,8 +133,7 @@ async function refundsLateCharge(shop: Shop) {
   await expect.poll(() => requests().some((request) => isLate(request) || isRenewal(request))).toBe(true);
   answer();
 
-  const error = { code: 'WORKFLOW_SCOPE_CANCELLED' };
-  expect(await shop.python(wait('late'))).toMatchObject({ status: 'failed', error });
+  expect(await shop.python(wait('late'))).toMatchObject({ status: 'cancelled' });
   expect(shop.bank.movesOf(701)).toEqual(['charge', 'refund']);
 }
 

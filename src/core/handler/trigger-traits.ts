@@ -2,7 +2,7 @@
 import type { Outcome } from '../outcome/outcome.js';
 import type { Delivery } from './delivery.js';
 
-/** A signal that a trigger of one workflow version sends. */
+/** A signal that a trigger of one workflow version sends. A cancellation has a reserved name. */
 export interface TriggerSignal {
   readonly workflow: string;
   readonly version: number;

@@ -1,5 +1,5 @@
-// Declares the topics whose messages start or signal a workflow, or answer its callbacks.
-import { describeReservedSignalName } from '../../core/records/engine-signals.js';
+// Declares the topics whose messages start, signal or cancel a workflow, or answer its callbacks.
+import { ENGINE_SIGNAL_NAMES, describeReservedSignalName } from '../../core/records/engine-signals.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -36,6 +36,8 @@ export interface SignalOnOptions<P> extends TriggerOptions<P> {
   readonly eventId?: ((message: Delivery<P>) => string) | undefined;
 }
 
+export type CancelOnOptions<P> = TriggerOptions<P>;
+
 export interface ResolveOnOptions<P> {
   /** The name that the workflow gives to `flow.callback`. */
   readonly callback: string;
@@ -51,6 +53,7 @@ export interface ResolveOnOptions<P> {
 export type WorkflowTrigger<In = unknown> = { readonly topic: Topic<never> } & (
   | ({ readonly kind: 'start' } & StartOnOptions<unknown, In>)
   | ({ readonly kind: 'signal' } & SignalOnOptions<unknown>)
+  | ({ readonly kind: 'cancel'; readonly signal: string; readonly payload?: undefined } & CancelOnOptions<unknown>)
   | ({ readonly kind: 'callback'; readonly id: (message: Delivery) => undefined } & ResolveOnOptions<unknown>)
 );
 
@@ -59,6 +62,11 @@ export type CallbackTrigger = Extract<WorkflowTrigger, { readonly kind: 'callbac
 
 /** A trigger whose messages name their workflow. */
 export type TriggerById = Exclude<WorkflowTrigger, CallbackTrigger>;
+
+const TRIGGER_KINDS: readonly unknown[] = ['start', 'signal', 'cancel', 'callback'] satisfies WorkflowTrigger['kind'][];
+
+/** Stands for a cancellation among the names of signals. No signal can have it. */
+export const CANCELLATION_NAME: string = ENGINE_SIGNAL_NAMES.earlyCancel;
 
 /** A topic without a schema is checked only at runtime. */
 type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
@@ -95,6 +103,25 @@ export function signalOn<S extends Topic<never> | string>(
 }
 
 /**
+ * Cancels the workflow that each message on a topic names. The workflow's timers wait for the messages that were published
+ * before them, and a message that precedes its start is kept.
+ * @example
+ * const triggers = [cancelOn(cancellations, { id: ({ payload }) => payload.orderId })];
+ */
+export function cancelOn<S extends Topic<never> | string>(
+  source: S,
+  options: CancelOnOptions<PayloadOf<S>>,
+): WorkflowTrigger<never> {
+  checkTrigger('cancelOn', source, options, []).throwIfAny();
+  return {
+    ...(options as CancelOnOptions<unknown>),
+    kind: 'cancel',
+    topic: topicOf(source),
+    signal: CANCELLATION_NAME,
+  };
+}
+
+/**
  * Answers the workflow's callbacks that have a message's key with the payload of that message. A message that arrives
  * before its callback is kept for 7 days.
  * @example
@@ -118,7 +145,7 @@ export function resolveOn<S extends Topic<never> | string>(
 export function checkTriggers(triggers: unknown, signals: unknown, check: OptionChecker): void {
   if (triggers === undefined) return;
   if (!Array.isArray(triggers) || !triggers.every(isTrigger)) {
-    return check.problem('"triggers" must be an array of results of startOn(), signalOn() and resolveOn()');
+    return check.problem('"triggers" must be an array of results of startOn(), signalOn(), cancelOn() and resolveOn()');
   }
   for (const trigger of triggers) {
     const about = `the trigger on topic ${JSON.stringify(trigger.topic.name)}`;
@@ -141,6 +168,11 @@ export function checkTriggers(triggers: unknown, signals: unknown, check: Option
   }
 }
 
+/** The names of the signals that triggers send to runs, with `CANCELLATION_NAME` for a cancellation. */
+export function namesSentBy(triggers: readonly WorkflowTrigger[] = []): string[] {
+  return triggers.flatMap((trigger) => (trigger.kind === 'signal' || trigger.kind === 'cancel' ? trigger.signal : []));
+}
+
 function checkSignalName(name: string, check: OptionChecker): void {
   const reserved = describeReservedSignalName(name);
   if (reserved !== undefined) check.problem(reserved);
@@ -157,7 +189,7 @@ function callbackOf(trigger: WorkflowTrigger): string | undefined {
 
 function isTrigger(value: unknown): value is WorkflowTrigger {
   const given = (value ?? {}) as Partial<WorkflowTrigger>;
-  return (given.kind === 'start' || given.kind === 'signal' || given.kind === 'callback') && isTopic(given.topic);
+  return TRIGGER_KINDS.includes(given.kind) && isTopic(given.topic);
 }
 
 function topicOf(source: Topic<never> | string): Topic<never> {

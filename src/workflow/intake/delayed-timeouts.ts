@@ -1,4 +1,4 @@
-// Delays the barrier that lets a timeout fire, for as long as any worker may still have its signal on a trigger's topic.
+// Delays the barrier that lets a timeout fire, for as long as any worker may have a signal or cancellation on a trigger's topic.
 //
 // A trigger's topic cannot carry a barrier. Each worker therefore stores a *trigger lag* while it is behind on that topic.
 import { hours, minutes, seconds } from '../../core/base/options.js';
@@ -44,6 +44,18 @@ export class DelayedTimeouts {
     this.#dueById.set(id, due);
   }
 
+  /** Whether a message for the workflow that was published before `dueMs` may not be stored yet. */
+  async holds(id: string, dueMs: number): Promise<boolean> {
+    const nowMs = this.#deps.clock.now();
+    // The scan reports an outage of the store.
+    const lags = await this.lag.readLags().catch(() => undefined);
+    if (lags === undefined) return true;
+    const own = lagsOf(id, lags);
+    const isHeld = readUpToOf(own, nowMs).waitsMs < dueMs;
+    if (isHeld) this.#report(id, own, nowMs);
+    return isHeld;
+  }
+
   close(): void {
     this.lag.close();
     this.#nextCheck.close();
@@ -59,13 +71,8 @@ export class DelayedTimeouts {
 
   #release(lags: readonly TriggerLag[], nowMs: number): void {
     for (const [id, due] of this.#dueById) {
-      const own = lags.filter(({ ids }) => ids?.includes(id) ?? true);
-      const readUpToMs = (maxDelayMs: number): number =>
-        own.reduce(
-          (ms, { sinceMs, publishedMs }) => (nowMs - sinceMs < maxDelayMs ? Math.min(ms, publishedMs) : ms),
-          nowMs,
-        );
-      const readUpTo = { waitsMs: readUpToMs(MAX_DELAY_MS.waitsMs), deadlinesMs: readUpToMs(MAX_DELAY_MS.deadlinesMs) };
+      const own = lagsOf(id, lags);
+      const readUpTo = readUpToOf(own, nowMs);
       if (readUpTo.waitsMs < due.waitsMs && readUpTo.deadlinesMs < due.deadlinesMs) this.#report(id, own, nowMs);
       else if (this.#dueById.delete(id)) this.#send(id, readUpTo);
     }
@@ -79,9 +86,22 @@ export class DelayedTimeouts {
     this.#deps.logger.warn('workflow timeouts are held, because a trigger may still have their signals', {
       workflow: this.#workflow,
       id,
-      count: this.#dueById.size,
+      count: Math.max(1, this.#dueById.size),
       reason: lag.reason,
       untilMs: lag.sinceMs + MAX_DELAY_MS.waitsMs,
     });
   }
+}
+
+function lagsOf(id: string, lags: readonly TriggerLag[]): readonly TriggerLag[] {
+  return lags.filter(({ ids }) => ids?.includes(id) ?? true);
+}
+
+function readUpToOf(lags: readonly TriggerLag[], nowMs: number): TimerTimes {
+  const readUpToMs = (maxDelayMs: number): number =>
+    lags.reduce(
+      (ms, { sinceMs, publishedMs }) => (nowMs - sinceMs < maxDelayMs ? Math.min(ms, publishedMs) : ms),
+      nowMs,
+    );
+  return { waitsMs: readUpToMs(MAX_DELAY_MS.waitsMs), deadlinesMs: readUpToMs(MAX_DELAY_MS.deadlinesMs) };
 }

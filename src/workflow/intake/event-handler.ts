@@ -122,6 +122,8 @@ async function handle(
       // Waking the workflow on another worker would only make that worker send a barrier too.
       if (!(await deps.queuedCalls.onBarrier({ name, id }, callId))) return success();
     } else if (sentMs !== WAKE_UP_TIME) {
+      // The run asks for another barrier.
+      if (sentMs !== undefined && deps.isStaleBarrier?.(name, publishTimeMs) === true) return success();
       deps.queuedCalls.onTopicEvent(name, payload, publishTimeMs);
       const result = await storePublishedEvent(
         name,

@@ -40,6 +40,8 @@ export interface IntakeDependencies {
   versions(name: string): readonly DeclaredWorkflow[];
   /** Only a worker that runs the workflow type knows its live releases. */
   presenceOf?(name: string): ReleasePresence | undefined;
+  /** Only a worker that consumes the type's triggers knows whether a barrier may have overtaken their messages. */
+  isStaleBarrier?(name: string, publishedMs: number): boolean;
   newSeed(): string;
   /** Queues the workflow on this worker. */
   wake(key: WorkflowKey, terminates: boolean): void;

@@ -2,9 +2,16 @@
 import type { SharedList } from '../records/shared-list.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 
-/** A worker may not have stored the signals that were published after `publishedMs`. */
+/** A worker may not have stored the signals and cancellations that were published after `publishedMs`. */
 export interface TriggerLag {
-  readonly reason: 'starting' | 'paused' | 'store outage' | 'catching up' | 'retrying a message' | 'forwarding';
+  readonly reason:
+    | 'starting'
+    | 'disconnected'
+    | 'paused'
+    | 'store outage'
+    | 'catching up'
+    | 'retrying a message'
+    | 'forwarding';
   readonly publishedMs: number;
   readonly sinceMs: number;
   /** The worker may crash, or its messages may move to another worker. */

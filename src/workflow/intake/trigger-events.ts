@@ -13,6 +13,7 @@ import { storeEvent, deadLetterReason } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
+import { judgeLateCancellation } from './late-cancellations.js';
 import { toStoredTriggerValue } from './rounded-values.js';
 import { isSkip, requireAddress } from './trigger-address.js';
 
@@ -28,7 +29,7 @@ export async function storeTriggerEvents(
   const results: [EventMessage, IntakeResult][] = [];
   try {
     for (const event of events) {
-      const result = await storeEvent(name, event, deps.telemetry.contextOf(message.properties), deps);
+      const result = await storeTriggerEvent(name, event, message, deps);
       const reason = deadLetterReason(name, event, result);
       if (reason !== undefined) return reason;
       // Beside a signal, a start is expected to find its workflow.
@@ -48,6 +49,17 @@ export async function storeTriggerEvents(
     // A workflow that is woken between its start and its signal could end without the signal.
     for (const id of stored) deps.wake({ name, id }, false);
   }
+}
+
+async function storeTriggerEvent(
+  name: string,
+  event: EventMessage,
+  { properties }: Delivery,
+  deps: IntakeDependencies,
+): Promise<IntakeResult> {
+  const result = await storeEvent(name, event, deps.telemetry.contextOf(properties), deps);
+  const isLateCancellation = event.kind === 'cancel' && result.kind === 'stored' && result.ignoreReason === 'ended';
+  return isLateCancellation ? judgeLateCancellation({ name, id: event.id }, deps) : result;
 }
 
 /** Tells an operator's replay that the message has had no effect, or has not started a run that it should have. */
@@ -95,6 +107,9 @@ export async function eventOf(
 ): Promise<EventMessage | Skip> {
   const id = requireAddress('id', trigger.id(message));
   if (isSkip(id)) return id;
+  if (trigger.kind === 'cancel') {
+    return { v: 1, id, kind: 'cancel', eventId: messageIdentityOf(message) + replaySuffix(message) };
+  }
   if (trigger.kind === 'signal') {
     const eventId = (trigger.eventId ?? messageIdentityOf)(message);
     requireString('eventId', eventId);

@@ -31,6 +31,7 @@ import {
   triggerSubscriptionsOf,
   withPayload,
   eventsByVersion,
+  eventsForRun,
   decodeForTrigger,
   selectEvents,
   versionOfRun,
@@ -293,11 +294,12 @@ async function applyCopy(
     name,
     options: { version },
   } = workflow;
-  const served = copy.isUnread ? deps.versions(name).filter(({ options }) => options.version <= version) : [workflow];
+  const upToOwn = deps.versions(name).filter(({ options }) => options.version <= version);
+  const served = copy.isUnread ? upToOwn : [workflow];
   const callbacks = callbackSubscriptionsOf(name, served).find((each) => each.name === copy.handler);
   if (callbacks !== undefined) return applyCopyOfAnswer(workflow, callbacks, copy, deps);
   const { message, encoded } = readCopy(copy);
-  const subscription = triggerSubscriptionsOf(served).find((each) => each.name === copy.handler);
+  const subscription = triggerSubscriptionsOf(upToOwn).find((each) => each.name === copy.handler);
   if (subscription === undefined) return copy.isUnread && new Error(`version ${version} no longer has this trigger`);
   let versions: readonly VersionEvents[];
   try {
@@ -311,7 +313,7 @@ async function applyCopy(
   }
   const selected = copy.isUnread
     ? await selectEvents(name, versions, [], deps)
-    : await selectEventsOfVersion(workflow, versions[0]?.events ?? [], copy, deps);
+    : await selectEventsOfVersion(workflow, versions, copy, deps);
   const events = selected.map((event) => (event.kind === 'start' ? { ...event, version } : event));
   return storeTriggerEvents(name, events, message, deps);
 }
@@ -336,20 +338,24 @@ function readCopy(copy: MessageCopy): { readonly message: Delivery; readonly enc
   return { message: { ...delivery, signal: new AbortController().signal }, encoded };
 }
 
-/** The forwarding worker has served the runs of its own versions. */
+/** The forwarding worker has served the runs of its own versions, apart from the cancellations that it does not know. */
 async function selectEventsOfVersion(
   { name, options: { version } }: DeclaredWorkflow,
-  events: readonly EventMessage[],
+  [own, ...older]: readonly VersionEvents[],
   copy: MessageCopy,
   deps: IntakeDependencies,
 ): Promise<readonly EventMessage[]> {
   const selected: EventMessage[] = [];
-  for (const event of events) {
+  for (const event of own?.events ?? []) {
     const runVersion = await versionOfRun({ name, id: event.id }, deps);
     // This version may give another id to the run that the forwarding worker has started.
     const isHandled = event.kind === 'start' ? copy.startedIds.length > 0 : copy.startedIds.includes(event.id);
     const applies = runVersion === undefined ? !isHandled : runVersion === version;
-    if (applies) selected.push(event);
+    const ofRun = older.find(({ workflow }) => workflow.options.version === runVersion);
+    const isOlderRun = runVersion !== undefined && runVersion < version;
+    const cancelsOlderRun =
+      event.kind === 'cancel' && isOlderRun && eventsForRun(event.id, ofRun, [event]).includes(event);
+    if (applies || cancelsOlderRun) selected.push(event);
   }
   return selected;
 }

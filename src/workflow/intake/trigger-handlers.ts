@@ -9,6 +9,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import { namesSentBy } from '../define/triggers.js';
 import { eventTopicName, type EventMessage } from '../events/event-message.js';
 import {
   callbackSubscriptionsOf,
@@ -73,14 +74,12 @@ export function createTriggerHandlers(
       },
     });
     const signals = byVersion.flatMap(({ workflow: { options }, triggers }) =>
-      triggers.flatMap((each) =>
-        each.kind === 'signal' ? { workflow: name, version: options.version, signal: each.signal } : [],
-      ),
+      namesSentBy(triggers).map((signal) => ({ workflow: name, version: options.version, signal })),
     );
     const triggerTraits: TriggerTraits = {
       workflow: name,
       signals: 'group' in shared ? undefined : signals,
-      // Signals must keep their order, but starts are independent of each other.
+      // Signals and cancellations must keep their order, but starts are independent of each other.
       mayLackKeys: group.every(({ kind }) => kind === 'start'),
       async onUndecodable(message, rejection) {
         const outcome = await forwardUnread(name, readPlan, message, rejection, deps());

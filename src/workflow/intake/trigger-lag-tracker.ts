@@ -1,4 +1,4 @@
-// Tracks why this worker is behind on the topics that signal a workflow type, and tells the other workers. No barrier
+// Tracks why this worker is behind on the topics that signal or cancel a workflow type, and tells the other workers. No barrier
 // can be published to those topics, so their progress is estimated from the publish times of the messages that arrive.
 import { minutes, seconds } from '../../core/base/options.js';
 import { Alarm } from '../../core/base/timers.js';
@@ -9,6 +9,7 @@ import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
 import { SHARED_LIST_RETRY_MS } from '../records/shared-list.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { readOthersLags, writeLags, type LagOwner, type TriggerLag } from './shared-lags.js';
+import { TriggerConnections } from './trigger-connections.js';
 import { oldestForwardedMs } from './trigger-forwarding.js';
 
 /** A backlog counts as read once no late message has arrived for this long. */
@@ -32,12 +33,13 @@ export function publishedMsOf(message: Delivery): number {
 }
 
 export class TriggerLagTracker {
-  /** The handlers of the topics that send signals. */
+  /** The handlers of the topics that send signals or cancellations. */
   readonly handlers: Set<string> = new Set();
   readonly #workflow: string;
   readonly #deps: TriggerLagDependencies;
   /** By paused handler, by partition with late messages, and by message that waits for a retry. */
   readonly #lags: Map<string, TriggerLag> = new Map();
+  readonly #connections: TriggerConnections;
   readonly #nextShare: Alarm;
   #isSharing = false;
   #startedMs = Infinity;
@@ -45,6 +47,7 @@ export class TriggerLagTracker {
   constructor(workflow: string, deps: TriggerLagDependencies) {
     this.#workflow = workflow;
     this.#deps = deps;
+    this.#connections = new TriggerConnections(deps.clock, QUIET_TIME_UNTIL_CAUGHT_UP_MS);
     this.#nextShare = new Alarm(deps.clock, () => void this.#share());
   }
 
@@ -63,6 +66,15 @@ export class TriggerLagTracker {
     const behindMs = this.#ownLags().flatMap(({ ids, publishedMs }) => (ids === undefined ? publishedMs : []));
     const publishedMs = Math.min(this.#deps.clock.now(), ...behindMs);
     this.#setLag(handler, { reason: 'paused', publishedMs }, isPaused ? Infinity : QUIET_TIME_UNTIL_CAUGHT_UP_MS);
+  }
+
+  onConnectionChanged(handler: string, topic: string, isConnected: boolean): void {
+    if (this.handlers.has(handler)) this.#connections.onChanged(`${handler} ${topic}`, isConnected);
+  }
+
+  /** A barrier that has waited for the broker may have been sent before its sender noticed the outage. */
+  isStaleBarrier(publishedMs: number): boolean {
+    return this.#connections.lag !== undefined && this.#deps.clock.now() - publishedMs >= LATE_MESSAGE_THRESHOLD_MS;
   }
 
   /** @param ids the workflows that the message addresses */
@@ -95,6 +107,8 @@ export class TriggerLagTracker {
     if (this.#deps.clock.now() < expiresAtMs) return [{ reason: 'starting', publishedMs: 0, sinceMs, expiresAtMs }];
     const others = await readOthersLags(this.#deps.records.quiet, this.#owner);
     const lags = [...others, ...this.#ownLags()];
+    const disconnection = this.#connections.lag;
+    if (disconnection !== undefined) lags.push(disconnection);
     // Read last, because a worker ends its lag once it has forwarded the message.
     const publishedMs = await oldestForwardedMs(this.#workflow, this.#deps);
     if (publishedMs !== undefined) {

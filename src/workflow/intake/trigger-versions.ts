@@ -1,5 +1,5 @@
 // All versions of a workflow share their trigger subscriptions. The newest version starts runs, and each run receives
-// the signals that its own version describes.
+// the signals and cancellations that its own version describes.
 //
 // `trigger-forwarding.ts` passes messages to the versions that a worker lacks.
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -11,7 +11,7 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
-import type { TriggerById, WorkflowTrigger } from '../define/triggers.js';
+import { CANCELLATION_NAME, namesSentBy, type TriggerById, type WorkflowTrigger } from '../define/triggers.js';
 import { eventTopicName, type EventMessage, type InboxMessage } from '../events/event-message.js';
 import { takesSignal, type ValidationDependencies } from './event-validation.js';
 import { idReuseOf } from './id-reuse.js';
@@ -48,7 +48,7 @@ export function triggerSubscriptionsOf(versions: readonly DeclaredWorkflow[]): r
   for (const [i, workflow] of versions.entries()) {
     for (const trigger of triggersById(workflow)) {
       const name = handlerNameOf(workflow, trigger);
-      if (!firstByName.has(name) && (i === 0 || trigger.kind === 'signal')) firstByName.set(name, trigger);
+      if (!firstByName.has(name) && (i === 0 || trigger.kind !== 'start')) firstByName.set(name, trigger);
     }
   }
   return [...firstByName].map(([name, first]) => ({
@@ -159,12 +159,12 @@ export async function selectEvents(
   const latest = newest?.events ?? [];
   if (older.length === 0 && forwardedTo.length === 0) return latest;
   const selected: EventMessage[] = latest.filter(({ kind }) => kind === 'start');
-  const signals = [...latest, ...older.flatMap(({ events }) => events)].filter(({ kind }) => kind === 'signal');
-  for (const id of new Set(signals.map((event) => event.id))) {
+  const forRuns = [...latest, ...older.flatMap(({ events }) => events)].filter(({ kind }) => kind !== 'start');
+  for (const id of new Set(forRuns.map((event) => event.id))) {
     const version = await versionOfRun({ name, id }, deps);
     if (version !== undefined && forwardedTo.includes(version)) continue;
     selected.push(
-      ...signalsForRun(
+      ...eventsForRun(
         id,
         older.find(({ workflow }) => workflow.options.version === version),
         latest,
@@ -182,15 +182,17 @@ export async function versionOfRun(key: WorkflowKey, deps: ValidationDependencie
     : record.version;
 }
 
-/** An older version may leave its triggers to the newest one. */
-function signalsForRun(
+/** The signals and cancellations for one run. An older version may leave its triggers to the newest one. */
+export function eventsForRun(
   id: string,
   own: VersionEvents | undefined,
   latest: readonly EventMessage[],
 ): readonly EventMessage[] {
-  const isForRun = (event: EventMessage): event is InboxMessage => event.kind === 'signal' && event.id === id;
+  const isForRun = (event: EventMessage): event is InboxMessage => event.kind !== 'start' && event.id === id;
   if (own === undefined) return latest.filter(isForRun);
   if (own.events.some(isForRun)) return own.events.filter(isForRun);
-  const described = new Set(own.triggers.flatMap((trigger) => (trigger.kind === 'signal' ? trigger.signal : [])));
-  return latest.filter(isForRun).filter(({ name = '' }) => !described.has(name) && takesSignal(own.workflow, name));
+  const described = new Set(namesSentBy(own.triggers));
+  const isInherited = ({ kind, name = '' }: InboxMessage): boolean =>
+    kind === 'cancel' ? !described.has(CANCELLATION_NAME) : !described.has(name) && takesSignal(own.workflow, name);
+  return latest.filter(isForRun).filter(isInherited);
 }

@@ -1,7 +1,7 @@
-// The recipe of docs/guides/other-languages.md that cancels an order from an existing event, and its costs.
+// The order of example 22, which an existing event cancels, as docs/guides/workflow-triggers.md describes.
 import { defineHandler, minutes, seconds, success } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
-import { WorkflowError, WorkflowsRef, defineWorkflow, stepResult, workflowEvents } from 'pulsework/workflow';
+import { WorkflowsRef, defineWorkflow, stepResult, workflowEvents } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import {
   cancellations,
@@ -14,9 +14,9 @@ import { ids, running, startFleet } from '../support/story.js';
 
 const ORDERS = ids('order', 20);
 const input = { card: 'visa', cents: 500 };
-const recipe = orderWorkflow();
+const withTrigger = orderWorkflow();
 
-/** The same order without the recipe. */
+/** The same order without the trigger. */
 const plain = defineWorkflow({
   ...order,
   publishes: [shipments],
@@ -29,7 +29,7 @@ const plain = defineWorkflow({
   },
 });
 
-async function openShop(release: FleetRelease = running(recipe)) {
+async function openShop(release: FleetRelease = running(withTrigger)) {
   const fleet = await startFleet(release);
   const charged = [] as string[];
   const refunded = [] as string[];
@@ -81,7 +81,7 @@ async function cancelDuring(beginOutage: BeginOutage | undefined, release?: Flee
   return counts();
 }
 
-it.each(OUTAGES)('the recipe refunds every order that is cancelled during an outage of %s', async (_, begin) => {
+it.each(OUTAGES)('the trigger refunds every order that is cancelled during an outage of %s', async (_, begin) => {
   expect(await cancelDuring(begin)).toEqual({ charged: 20, refunded: 20, shipped: 0 });
 });
 
@@ -106,107 +106,48 @@ describe('a handler that calls cancel()', () => {
   });
 });
 
-it('a cancellation that overtakes its order stops that order', async () => {
+it('a cancellation that overtakes its order stops that order before its charge', async () => {
   const { fleet, place, cancel, counts } = await openShop();
   await cancel('a');
   await fleet.workflows.start(order, { id: 'a', input });
   await place('b');
   await fleet.advanceBy(minutes(11));
 
-  const { charged, refunded } = counts();
-  expect((await fleet.workflows.describe(order, 'a'))?.status).toBe('failed');
-  expect([charged - refunded, fleet.published(shipments).map(({ payload }) => payload)]).toEqual([
-    1,
-    [{ parcel: 'b' }],
-  ]);
+  expect((await fleet.workflows.describe(order, 'a'))?.status).toBe('cancelled');
+  expect(counts()).toEqual({ charged: 1, refunded: 0, shipped: 1 });
 });
 
-describe('the costs of the recipe', () => {
-  it('the run ends as failed', async () => {
-    const { fleet, place, cancel, counts } = await openShop();
-    await place('a');
-    await cancel('a');
+it('an order that is cancelled twice is refunded once, and ends as cancelled', async () => {
+  const { fleet, place, cancel, counts } = await openShop();
+  await place('a');
+  await cancel('a', 'a');
 
-    const failure = { status: 'failed', error: { code: 'WORKFLOW_SCOPE_CANCELLED' } };
-    expect(await fleet.workflows.describe(order, 'a')).toMatchObject(failure);
-    expect(counts()).toEqual({ charged: 1, refunded: 1, shipped: 0 });
-  });
-
-  it('a retry of that run charges and refunds the order again', async () => {
-    const { fleet, place, cancel, counts } = await openShop();
-    await place('a');
-    await cancel('a');
-    await fleet.workflows.retry(order, 'a');
-    await fleet.advanceBy(minutes(11));
-
-    expect(counts()).toEqual({ charged: 2, refunded: 2, shipped: 0 });
-  });
-
-  it('a run that catches the error completes, is still refunded, and cannot be retried', async () => {
-    const catching = defineWorkflow({
-      ...order,
-      publishes: [shipments],
-      triggers: recipe.options.triggers as never,
-      async run(flow, placed) {
-        try {
-          return await recipe.run(flow, placed as never);
-        } catch (error) {
-          if (error instanceof WorkflowError && error.code === 'WORKFLOW_SCOPE_CANCELLED') return 'cancelled';
-          throw error;
-        }
-      },
-    });
-    const { fleet, place, cancel, counts } = await openShop(running(catching));
-    await place('a');
-    await cancel('a');
-
-    expect(await fleet.workflows.handle(catching, 'a').result()).toBe('cancelled');
-    await expect(fleet.workflows.retry(order, 'a')).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
-    expect(counts()).toEqual({ charged: 1, refunded: 1, shipped: 0 });
-  });
-
-  it.each([
-    ['waits for the end of a broker outage, although nobody has cancelled', recipe, 'running'],
-    ['ends during that outage without the recipe', plain, 'completed'],
-  ])('a sleep %s', async (_, definition, statusInOutage) => {
-    const { fleet, place } = await openShop(running(definition));
-    const status = async () => (await fleet.workflows.describe(order, 'a'))?.status;
-    await place('a');
-    const end = fleet.isolateBroker();
-    await fleet.advanceBy(minutes(15));
-    expect(await status()).toBe(statusInOutage);
-    end();
-    await fleet.advanceBy(minutes(2));
-
-    expect(await status()).toBe('completed');
-  });
-
-  it('a cancellation after the end becomes a dead letter', async () => {
-    const { fleet, place, cancel, counts } = await openShop();
-    await place('a');
-    await fleet.advanceBy(minutes(11));
-    await cancel('a');
-
-    expect(fleet.deadLetters(cancellations)).toMatchObject([{ payload: { orderId: 'a' } }]);
-    expect(counts()).toEqual({ charged: 1, refunded: 0, shipped: 1 });
-  });
+  expect((await fleet.workflows.describe(order, 'a'))?.status).toBe('cancelled');
+  expect([counts(), fleet.deadLetters(cancellations)]).toEqual([{ charged: 1, refunded: 1, shipped: 0 }, []]);
 });
 
-describe('a new order after a cancelled one', () => {
-  const reusing = defineWorkflow({ ...order, ...recipe.options, idReuse: 'after-end', run: recipe.run as never });
+it.each([
+  ['waits for the end of a broker outage, although nobody has cancelled', withTrigger, 'running'],
+  ['ends during that outage without the trigger', plain, 'completed'],
+])('a sleep %s', async (_, definition, statusInOutage) => {
+  const { fleet, place } = await openShop(running(definition));
+  const status = async () => (await fleet.workflows.describe(order, 'a'))?.status;
+  await place('a');
+  const end = fleet.isolateBroker();
+  await fleet.advanceBy(minutes(15));
+  expect(await status()).toBe(statusInOutage);
+  end();
+  await fleet.advanceBy(minutes(2));
 
-  it.each([
-    ['never starts under the old id', recipe, 'a', { charged: 1, refunded: 1, shipped: 0 }],
-    ['ignores its cancellation under a reused id', reusing, 'a', { charged: 2, refunded: 1, shipped: 1 }],
-    ['ships under a new id', recipe, 'b', { charged: 2, refunded: 1, shipped: 1 }],
-  ])('%s', async (_, definition, id, expected) => {
-    const { fleet, place, cancel, counts } = await openShop(running(definition));
-    await place('a');
-    await cancel('a');
-    await place(id);
-    await cancel('a');
-    await fleet.advanceBy(minutes(11));
+  expect(await status()).toBe('completed');
+});
 
-    expect(counts()).toEqual(expected);
-  });
+it('a cancellation after the end becomes a dead letter', async () => {
+  const { fleet, place, cancel, counts } = await openShop();
+  await place('a');
+  await fleet.advanceBy(minutes(11));
+  await cancel('a');
+
+  expect(fleet.deadLetters(cancellations)).toMatchObject([{ payload: { orderId: 'a' } }]);
+  expect(counts()).toEqual({ charged: 1, refunded: 0, shipped: 1 });
 });

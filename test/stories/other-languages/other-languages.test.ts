@@ -13,12 +13,13 @@ const EXAMPLE = 'examples/22-other-languages';
 
 /** Starts the order `a`, which returns its first two parcels. */
 async function openApi() {
+  const contract = workflowContract({ ...order, signals: { ...order.signals, reminded: z.unknown() } });
   const twoParcels = defineWorkflow({
-    ...order,
+    ...contract,
     run: async (flow) => [(await flow.signal('packed')).parcel, (await flow.signal('packed')).parcel],
   });
   const fleet = await startFleet(running(twoParcels));
-  const routes = workflowRoutes(await fleet.connectClient([order]), order);
+  const routes = workflowRoutes(await fleet.connectClient([contract]), contract);
   async function call(method: string, path: string, body: string | null = null, headers = {}) {
     const response = await routes(new Request(`http://shop/orders${path}`, { method, body, headers }));
     return [response.status, JSON.parse((await response.text()) || 'null') as unknown];
@@ -41,7 +42,7 @@ it('a signal that is retried with its idempotency key arrives once', async () =>
 it('a signal needs no body if its schema allows that', async () => {
   const { call } = await openApi();
 
-  expect((await call('POST', '/a/signals/cancelled'))[0]).toBe(200);
+  expect((await call('POST', '/a/signals/reminded'))[0]).toBe(200);
   expect((await call('POST', '/a/signals/packed'))[0]).toBe(422);
 });
 
@@ -88,10 +89,4 @@ it('the routes answer each bad request with a client error', async () => {
 
 it.each(['orders.py', 'events.py', 'payments.py'])('the guide shows %s as the example has it', (name) => {
   expect(GUIDE).toContain(`\`\`\`python\n${textOf(`${EXAMPLE}/${name}`)}\`\`\``);
-});
-
-it("the guide's cancel recipe is that of the example", () => {
-  const recipeIn = (text: string) => /triggers: .*return work;/s.exec(text)![0].replace(/[\s,]/g, '');
-
-  expect(recipeIn(GUIDE)).toBe(recipeIn(textOf(`${EXAMPLE}/order.ts`)));
 });

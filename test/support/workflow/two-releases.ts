@@ -43,6 +43,7 @@ export async function twoReleases(
   return {
     old,
     clock,
+    broker,
     store,
     minute: () => Math.floor((clock.now() - zeroMs) / 60_000),
     /** @param release `current`, `old`, or any other result of `releasedPackage` */

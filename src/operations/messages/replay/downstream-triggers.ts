@@ -89,7 +89,7 @@ export class DownstreamTriggers {
     return next;
   }
 
-  #describe({ label, plan, canStart, signalNames, versions }: Trigger): void {
+  #describe({ label, plan, canStart, canCancel, signalNames, versions }: Trigger): void {
     const { name, publishes } = this.#plan;
     const isAgain = this.#options.again === true;
     const sentences = [
@@ -99,6 +99,7 @@ export class DownstreamTriggers {
           ? 'Because of "idReuse", each output can replace an ended run, even a correct one.'
           : 'Existing workflows keep their old input until you replay to that trigger too.'),
       isAgain && signalNames.length > 0 && 'Its workflows can receive each output as a further signal.',
+      canCancel && 'Each output can cancel a workflow.',
     ];
     this.#inspection.note(sentences.filter(Boolean).join(' '));
   }

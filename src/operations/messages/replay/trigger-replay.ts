@@ -90,7 +90,7 @@ export class TriggerReplay {
       };
     }
     const [event] = events;
-    if (event?.kind === 'signal') return this.#selectSignal(message, event);
+    if (event?.kind === 'signal' || event?.kind === 'cancel') return this.#selectSignal(message, event);
     return event?.kind === 'start' ? this.#selectStart(message, event) : { kind: 'omit' };
   }
 
@@ -165,7 +165,7 @@ export class TriggerReplay {
     return { id, record, signals, risks: describeRisks(history, this.#cancelledIds, changes), isOutdated, isAlone };
   }
 
-  /** Only a run that this replay began lacks signals, and only those from before its start. */
+  /** Only a run that this replay began lacks signals and cancellations, and only those from before its start. */
   async #selectSignal({ publishTimeMs }: ReceivedMessage, signal: InboxMessage): Promise<Selection> {
     // The run's earlier signals may have been passed over, so the next command sends all of them in order.
     if (this.#startedIds.has(signal.id)) return { kind: 'omit' };

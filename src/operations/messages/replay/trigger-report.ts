@@ -13,14 +13,19 @@ export function reportTriggerReplay(
   options: ReplayOptions,
   inspection: Inspection,
 ): ReplayOptions[] {
-  const { trigger, tally, omitted, hasOwnRuns } = replay;
+  const { trigger, omitted, hasOwnRuns } = replay;
   const senders = triggers.filter(
-    ({ workflow, signalNames }) => workflow === trigger.workflow && signalNames.length > 0,
+    ({ workflow, signalNames, canCancel }) => workflow === trigger.workflow && (signalNames.length > 0 || canCancel),
   );
-  for (const note of [...describeStarts(replay, options), ...describeSignals(replay, senders)]) inspection.note(note);
+  const notes = [
+    ...describeStarts(replay, options),
+    ...describeSignals(replay, senders),
+    ...describeCancellations(replay, senders, options),
+  ];
+  for (const note of notes) inspection.note(note);
   if (!trigger.canStart && !hasOwnRuns && omitted['signal-of-other-run'] > 0) {
     inspection.noteShortfall(
-      'With "newest" (--newest), signals reach only the runs that the same replay id began, and there are none. Pass the id of the replay that replaced the runs.',
+      'With "newest" (--newest), signals and cancellations reach only the runs that the same replay id began, and there are none. Pass the id of the replay that replaced the runs.',
     );
   }
   const correction = correctionOf(replay, options);
@@ -31,12 +36,18 @@ export function reportTriggerReplay(
   const resends = senders
     // Without `newest`, this replay has sent the signals of its own topic.
     .filter((sender) => sender !== trigger || options.newest === true)
-    .filter(
-      (sender) =>
-        (isContinued && sender !== trigger) || sender.signalNames.some((name) => tally.signalCountByName.has(name)),
-    )
+    .filter((sender) => (isContinued && sender !== trigger) || isNeededByNewRuns(sender, replay))
     .map(({ plan }) => ({ handler: plan.name, since, again: true, newest: true, replayId: options.replayId }));
   return [...(correction ? [correction] : []), ...(options.again === true ? resends : [])];
+}
+
+/** A history does not say whether a topic has cancelled the run, so each new run may need a cancellation. */
+function isNeededByNewRuns({ signalNames, canCancel }: Trigger, replay: TriggerReplay): boolean {
+  return (canCancel && beginsRuns(replay)) || signalNames.some((name) => replay.tally.signalCountByName.has(name));
+}
+
+function beginsRuns({ tally: { starts } }: TriggerReplay): boolean {
+  return starts.started + starts.replaced > 0;
 }
 
 /** The replay that reaches the runs which this one leaves with an outdated input. */
@@ -93,4 +104,18 @@ function describeSignals({ tally, trigger }: TriggerReplay, senders: readonly Tr
       : `No trigger sends them, so their senders must repeat them, for example with "pulsework workflows signal ${trigger.workflow} ID ${name}".`;
     return `The new runs need ${pluralizeCount(count, `"${name}" signal`)} that the old runs received. ${remedy}`;
   });
+}
+
+function describeCancellations(replay: TriggerReplay, senders: readonly Trigger[], options: ReplayOptions): string[] {
+  const { trigger } = replay;
+  const notes: string[] = [];
+  if (trigger.canCancel && options.again === true && options.newest !== true) {
+    notes.push(`A replayed cancellation also stops a run of ${trigger.workflow} that was retried or started again.`);
+  }
+  for (const { label } of senders.filter(({ canCancel }) => canCancel && beginsRuns(replay))) {
+    notes.push(
+      `The new runs lack the cancellations that the old runs received. A replay to the trigger "${label}" sends them, so run it at once.`,
+    );
+  }
+  return notes;
 }

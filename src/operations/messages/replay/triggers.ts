@@ -33,6 +33,7 @@ export class Trigger {
   /** Newest first. */
   readonly versions: readonly DeclaredWorkflow[];
   readonly canStart: boolean;
+  readonly canCancel: boolean;
   readonly signalNames: readonly string[];
   readonly #subscription: TriggerSubscription;
   readonly #decoder: MessageDecoder;
@@ -45,6 +46,7 @@ export class Trigger {
     this.label = handlerLabelOf(this.plan);
     this.versions = versions.map((each) => each.workflow);
     this.canStart = versions[0]?.triggers.some(({ kind }) => kind === 'start') === true;
+    this.canCancel = versions.some(({ triggers }) => triggers.some(({ kind }) => kind === 'cancel'));
     this.signalNames = versions.flatMap(({ triggers }) =>
       triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : [])),
     );

@@ -1,9 +1,9 @@
-// Checks that the triggers of the new release map recent messages to the runs that those messages started or signalled.
+// Checks that the triggers of the new release map recent messages to the runs that those messages started, signalled or cancelled.
 import { minutes } from '../../../core/base/options.js';
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import type { Redact } from '../../../core/outcome/redaction.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
-import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../../../workflow/define/triggers.js';
+import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, namesSentBy } from '../../../workflow/define/triggers.js';
 import type { EventMessage } from '../../../workflow/events/event-message.js';
 import { messageIdentityOf } from '../../../workflow/intake/trigger-events.js';
 import { eventsByVersion, type TriggerSubscription } from '../../../workflow/intake/trigger-versions.js';
@@ -74,7 +74,7 @@ export function createTriggerIdCheck(subscription: TriggerSubscription, context:
       for (const signal of new Set(triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : [])))) {
         findings.push(...(await signalFindings(signal, messages, context)));
       }
-      return findings;
+      return [...findings, ...(await cancellationFindings(messages, context))];
     },
   };
 }
@@ -112,8 +112,9 @@ async function startFindings(messages: readonly MappedMessage[], context: Trigge
   const losesSignals =
     isAllMissing &&
     orphans.some(({ endedMs }) => endedMs === undefined) &&
-    definition.options.triggers?.some(({ kind }) => kind === 'signal') === true;
-  const harm = losesSignals ? 'runs would miss their signals' : 'a repeated message would start a second run';
+    namesSentBy(definition.options.triggers).length > 0;
+  const missed = definition.options.triggers?.some(({ kind }) => kind === 'signal') ? 'signals' : 'cancellations';
+  const harm = losesSignals ? `runs would miss their ${missed}` : 'a repeated message would start a second run';
   return [
     {
       check,
@@ -194,6 +195,39 @@ async function signalFindings(
       identity: ['event ids', subject, topic],
       message: `${subject} would give ${pluralizeCount(repeated.length, 'recent message')} on ${topic} event ids that their runs do not know, so a duplicate would signal a run again`,
       fix: 'keep the "eventId" function for this version, and change it in a new one',
+    },
+  ];
+}
+
+/** A history does not name the message that cancelled it, so the evidence is a run that was cancelled at that time. */
+async function cancellationFindings(
+  messages: readonly MappedMessage[],
+  context: TriggerContext,
+): Promise<RehearsalFinding[]> {
+  const { workflow: name, stored, topic } = context;
+  const addressed = latestOf(
+    messages.flatMap(({ events, publishTimeMs }) =>
+      events.flatMap(({ kind, id }) => (kind === 'cancel' ? { id, publishTimeMs } : [])),
+    ),
+  );
+  const [newest] = addressed;
+  if (newest === undefined || (await withoutRun(addressed, context)).length < addressed.length) return [];
+  const filter = { name, status: 'cancelled', order: 'newest', limit: MAX_RUNS_LISTED } as const;
+  const cancelled = (await stored.records.runs.listOutlines(filter)).filter(({ endedMs = Infinity }) =>
+    addressed.some(({ publishTimeMs }) => Math.abs(endedMs - publishTimeMs) < START_DELAY_MS),
+  );
+  const [example] = cancelled;
+  if (example === undefined) return [];
+  return [
+    {
+      check,
+      status: 'error',
+      acceptName: context.acceptName,
+      count: cancelled.length,
+      examples: shownIds(cancelled, context),
+      fix: FIX,
+      identity: ['cancellation ids', name, topic],
+      message: `the cancel trigger of "${name}" would give ${pluralizeCount(addressed.length, 'recent message')} on ${topic} a workflow id such as ${shown(newest.id, context)}, but the runs that were cancelled then have ids such as ${shown(example.id, context)}, so runs would miss their cancellations`,
     },
   ];
 }

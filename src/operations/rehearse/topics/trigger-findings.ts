@@ -1,6 +1,7 @@
-// Finds the unfinished runs that a trigger of the running release signals, and that the new release would not.
+// Finds the unfinished runs that a trigger of the running release signals or cancels, and that the new release would not.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { findVersion, type DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
+import { CANCELLATION_NAME, namesSentBy } from '../../../workflow/define/triggers.js';
 import { eventTopicName } from '../../../workflow/events/event-message.js';
 import { handlerNameOf } from '../../../workflow/intake/trigger-versions.js';
 import type { Inspection } from '../../messages/inspection.js';
@@ -33,7 +34,11 @@ export function triggerFindings(
       const sent = reported.filter(({ workflow, version }) => workflow === usage.name && version === usage.version);
       for (const signal of new Set(sent.map((each) => each.signal))) {
         if (!sendsSignal(versions, usage.version, signal)) {
-          findings.push(lostSignalFinding(subscription, usage, signal));
+          findings.push(
+            signal === CANCELLATION_NAME
+              ? lostCancellationFinding(subscription, usage)
+              : lostSignalFinding(subscription, usage, signal),
+          );
         }
       }
       if (!isReported && isRemoved && mayHaveSignalled(handler, usage, versions)) {
@@ -49,9 +54,7 @@ function sendsSignal(versions: readonly DeclaredWorkflow[], version: number, sig
   const newest = Math.max(...versions.map(({ options }) => options.version));
   return versions
     .filter(({ options }) => options.version === version || options.version === newest)
-    .some(({ options: { triggers = [] } }) =>
-      triggers.some((each) => each.kind === 'signal' && each.signal === signal),
-    );
+    .some(({ options }) => namesSentBy(options.triggers).includes(signal));
 }
 
 /** Without a worker's status, only the name of the trigger's handler is known. */
@@ -82,11 +85,22 @@ function lostSignalFinding(
   };
 }
 
+function lostCancellationFinding({ subscription, topic }: LiveSubscription, usage: VersionUsage): RehearsalFinding {
+  return {
+    check: 'versions',
+    status: 'error',
+    message: `${pluralizeCount(usage.runs, 'run')} of ${describeWorkflow(usage)} would no longer be cancelled by the messages on ${topic}`,
+    count: usage.runs,
+    fix: FIX,
+    acceptName: acceptNameOf(subscription, topic),
+  };
+}
+
 function removedTriggerFinding({ subscription, topic }: LiveSubscription, usage: VersionUsage): RehearsalFinding {
   return {
     check: 'versions',
     status: 'unchecked',
-    message: `${pluralizeCount(usage.runs, 'run')} of ${describeWorkflow(usage)} may still need a signal from the removed trigger on ${topic}`,
+    message: `${pluralizeCount(usage.runs, 'run')} of ${describeWorkflow(usage)} may still need a signal or cancellation from the removed trigger on ${topic}`,
     count: usage.runs,
     fix: FIX,
     acceptName: acceptNameOf(subscription, topic),

@@ -1,6 +1,7 @@
 // Finds the waits of a run that end without an event, and the time at which the next one does.
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import type { CancelTriggers } from '../../intake/cancel-triggers.js';
 import type { TimerTimes } from '../../records/barrier-event.js';
 import { CollectCommand } from '../../replay/commands/collect.js';
 import type { StepCommand } from '../../replay/commands/step.js';
@@ -16,6 +17,7 @@ import { TimeoutBarrier } from './timeout-barrier.js';
 
 export interface TimerDependencies extends PublishOutages {
   readonly ancestorCancellations: AncestorCancellations;
+  readonly cancelTriggers: Pick<CancelTriggers, 'has' | 'isEmpty'>;
   /** Sends a barrier once no trigger lag delays one of the timers that expired at these times. */
   requestBarrier(key: WorkflowKey, due: TimerTimes): void;
 }
@@ -43,12 +45,16 @@ export class RunTimers {
   /** Call before `nextEndedWait`. Returns a promise if the cancellation of an ancestor may have to go first. */
   checkAncestors(nowMs: number): Promise<void> | undefined {
     const { record, isCancelled } = this.#execution;
-    const { ancestorCancellations } = this.#deps;
+    const { ancestorCancellations, cancelTriggers } = this.#deps;
     this.#awaitsAncestorUntilMs = -Infinity;
     if (record.parent === undefined || isCancelled) return undefined;
     const dueMs = this.#execution.runnable.reduce((ms, each) => Math.min(ms, each.dueMs ?? Infinity), Infinity);
-    if (dueMs > nowMs || !ancestorCancellations.needsCheck(record.parent, dueMs)) return undefined;
-    return ancestorCancellations.delayedUntilMs(record, dueMs).then((ms) => void (this.#awaitsAncestorUntilMs = ms));
+    if (dueMs > nowMs) return undefined;
+    // Only a read tells whether an ancestor further up has a `cancelOn` trigger.
+    if (cancelTriggers.isEmpty && !ancestorCancellations.needsCheck(record.parent, dueMs)) return undefined;
+    return ancestorCancellations
+      .delayedUntilMs(record, dueMs, { awaitsTriggers: true })
+      .then((ms) => void (this.#awaitsAncestorUntilMs = ms));
   }
 
   /**
@@ -62,7 +68,11 @@ export class RunTimers {
     const expired =
       finished || environment.nowMs < this.#awaitsAncestorUntilMs
         ? undefined
-        : this.barrier.nextExpired(execution.runnable, handlers.size > 0, environment.nowMs);
+        : this.barrier.nextExpired(
+            execution.runnable,
+            handlers.size > 0 || this.#mayBeCancelledByTopic,
+            environment.nowMs,
+          );
     if (expired instanceof CollectCommand) return expired;
     const due = finished ?? (expired && expiredWaitEntry(expired, execution, environment, this.#deps));
     if (due === undefined) return undefined;
@@ -72,5 +82,13 @@ export class RunTimers {
       execution.acceptsUpdates ? [...receivable, ...handlers.keys()] : receivable,
     );
     return due;
+  }
+
+  /** A child's own barrier says nothing about its parent, but it does not pass a broker that has fallen silent. */
+  get #mayBeCancelledByTopic(): boolean {
+    const { record, isCancelled } = this.#execution;
+    const { cancelTriggers } = this.#deps;
+    if (cancelTriggers.isEmpty || isCancelled) return false;
+    return cancelTriggers.has(record.name) || (record.parent !== undefined && cancelTriggers.has(record.parent.name));
   }
 }

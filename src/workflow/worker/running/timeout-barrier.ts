@@ -1,5 +1,5 @@
-// Delays a timer that competes with a signal or a remote reply, until a barrier proves that the events published
-// before its deadline have been read. After an outage, those events may still be on the topic.
+// Delays a timer that competes with a signal, a remote reply or a `cancelOn` trigger, until a barrier proves that the
+// events published before its deadline have been read. After an outage, those events may still be on the topic.
 import { minutes, seconds } from '../../../core/base/options.js';
 import type { TimerTimes } from '../../records/barrier-event.js';
 import type { Command } from '../../replay/command.js';
@@ -50,10 +50,13 @@ export class TimeoutBarrier {
     this.#timersDelayedUntilMs = -Infinity;
   }
 
-  /** Returns the earliest expired timer that need not wait. Requests a barrier if one is needed. */
-  nextExpired(open: readonly Command[], hasSignalHandlers: boolean, nowMs: number): Command | undefined {
+  /**
+   * Returns the earliest expired timer that need not wait. Requests a barrier if one is needed.
+   * @param isAlwaysListening the run reacts to some event, whatever it waits for
+   */
+  nextExpired(open: readonly Command[], isAlwaysListening: boolean, nowMs: number): Command | undefined {
     const expired = open.filter((each) => dueMsOf(each) <= nowMs);
-    const competes = hasSignalHandlers || open.some(awaitsSignalOrReply);
+    const competes = isAlwaysListening || open.some(awaitsSignalOrReply);
     const first = earliestOf(
       expired.filter((each) => !competes || dueMsOf(each) <= this.#readUpTo[timerClassOf(each)]),
     );

@@ -4,6 +4,7 @@ import { fixedBackoff, minutes, seconds } from '../../../../src/index.js';
 import type { WorkflowKey } from '../../../../src/ports/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
 import { workflowKeyString } from '../../../../src/workflow/events/workflow-ids.js';
+import { CancelTriggers } from '../../../../src/workflow/intake/cancel-triggers.js';
 import { AncestorCancellations } from '../../../../src/workflow/worker/running/ancestor-cancellations.js';
 import { CANCEL, activated, signal, type Code, type TestEvent } from '../../../support/workflow/manual-worker.js';
 import { storedRecord } from '../../../support/workflow/stored-workflows.js';
@@ -52,6 +53,7 @@ function childOf(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage =
     clock,
     logger: { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) },
     records: { quiet: { runs: { readCancellation } } },
+    cancelTriggers: new CancelTriggers(clock),
     queuedCalls: {
       mayExistFor: () => outage.hasQueuedCalls ?? false,
       check: async () => outage.barrierDelayMs,
