@@ -51,8 +51,6 @@ export function readStoredValue(stored: unknown): ValidationResult {
 }
 
 export class ReceivedValues {
-  /** Lets a trial replay watch how the code uses its recorded input. */
-  observeInput: ((input: unknown) => unknown) | undefined;
   /** The paths of the constants that the code has received as copies. */
   readonly changedConstants: string[] = [];
   readonly #host: ValueHost;
@@ -129,10 +127,7 @@ export class ReceivedValues {
     this.#parsedInput = recorded?.parsed;
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');
     const isParsed = hasRun || (recorded !== undefined && recorded.parsed?.isUnrecorded !== true);
-    if (isParsed) {
-      const input = await this.#readRecorded(schema, stored, recorded?.parsed);
-      return 'value' in input && this.observeInput ? { value: this.observeInput(input.value) } : input;
-    }
+    if (isParsed) return this.#readRecorded(schema, stored, recorded?.parsed);
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
     this.#parsedInput = checked.parsed;
