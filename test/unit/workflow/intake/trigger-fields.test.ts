@@ -95,7 +95,7 @@ it.each<[string, LiveTrait[], EventMessage[], boolean?]>([
   ['another topic has a later schema', [...OWN, schema('later', false, 'main:other')], [SIGNAL]],
   ['a later version has the same schema', [...OWN, schema('own')], [SIGNAL]],
   [
-    'a later release only adds a patch',
+    'a later release only changes another trigger',
     [...OWN, { kind: 'trigger-schema', version: 3, handler: 'p', hash: 'other', isOwn: false, isSilent: false }],
     [START],
   ],
