@@ -73,6 +73,12 @@ describe('a step that returns messages', () => {
     await replay();
   });
 
+  it('leaves a generic helper its result type', () => {
+    const durable = <T>(flow: ExtendedFlow, work: () => Promise<T>): Promise<T> => flow.step('work', work);
+
+    expectTypeOf(durable<Date>).returns.resolves.toEqualTypeOf<Date>();
+  });
+
   it('leaves the run in format 7 if it returns none', async () => {
     const { after, format } = await startOrder(async (flow) => {
       await flow.step('first', () => success());
@@ -298,6 +304,19 @@ describe('a message that cannot be sent', () => {
 
     expect(await after()).toEqual({ status: 'completed', entries: ['charge p1', 'shipped'] });
     expect(keys).toEqual([keys[0], keys[0]]);
+  });
+
+  it('is reported with redacted text', async () => {
+    const cards = topic('cards', { payload: z.string().max(4, 'card 4242 is too long') });
+    const { handle, after } = await startOrder(
+      (flow) => flow.step('charge', () => success(cards.message('4242 4242'))),
+      {
+        redact: (text) => text.replaceAll('4242', '****'),
+      },
+    );
+    await after();
+
+    expect((await handle().describe())?.error?.message).toContain('card **** is too long');
   });
 
   it('blocks a compensation that returns it without `success()`', async () => {
