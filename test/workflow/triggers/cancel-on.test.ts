@@ -96,6 +96,18 @@ describe('a cancellation that precedes its start', () => {
 });
 
 describe('a repeated cancellation', () => {
+  it('does not interrupt the cleanup', async () => {
+    const run = (flow: ExtendedFlow) =>
+      flow.sleep('cooling off', COOLING_OFF_MS).catch(() => flow.sleep('cleanup', minutes(1)).then(() => 'clean'));
+    const { fleet, book, cancel } = await started(new Bookings().define({ run }));
+    await book('a');
+    await cancel('a');
+    await cancel('a');
+    await fleet.advanceBy(minutes(1));
+
+    expect(await fleet.workflows.describe('booking', 'a')).toMatchObject({ result: 'clean' });
+  });
+
   it('is no dead letter once the run is cancelled', async () => {
     const bookings = new Bookings();
     const { fleet, book, cancel } = await started(bookings.define());
@@ -117,7 +129,7 @@ describe('a repeated cancellation', () => {
     expect([await statusOf('a'), fleet.deadLetters(cancellations)]).toEqual(['completed', []]);
   });
 
-  it('is a dead letter under a reusable id, and its redrive would reach the next run', async () => {
+  it('is a dead letter under a reusable id, because it may be meant for the next run', async () => {
     const { fleet, book, cancel } = await started(new Bookings().define({ idReuse: 'after-end' }));
     await book('a');
     await cancel('a');
