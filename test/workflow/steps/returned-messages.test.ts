@@ -1,6 +1,7 @@
 // The messages that a step or compensation returns are recorded with its result, and then published.
 import { days, fixedBackoff, hours, minutes, poison, seconds, success, topic, type Plugin } from 'pulsework';
-import { replayHistory, testWorkflow, workflowCrashes, type FleetRelease } from 'pulsework/testing';
+import { rehearse, type PulseworkConfig } from 'pulsework/operations';
+import { replayHistory, testWorkflow, workflowCrashes } from 'pulsework/testing';
 import {
   Workflow,
   defineWorkflow,
@@ -10,6 +11,7 @@ import {
   type ExtendedFlow,
   type ExtendedStep,
   type StepOptions,
+  type WorkflowsOptions,
 } from 'pulsework/workflow';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
@@ -27,11 +29,16 @@ const passenger = defineWorkflow({
   run: (flow, id) => pay(flow, id),
 });
 
-async function startOrder(code: Code, config: Partial<FleetRelease> = {}) {
+type Settings = Pick<PulseworkConfig, 'plugins' | 'workflowCodec'> & Pick<WorkflowsOptions, 'redact'>;
+
+async function startOrder(code: Code, { redact, ...config }: Settings = {}) {
   const wait = (ms: number) => new Promise<void>((resolve) => void fleet.clock.setTimer(ms, resolve));
   const orderOf = (run: Code) =>
     defineWorkflow({ name: 'order', version: 1, input: z.null(), publishes: [ledger], run: (flow) => run(flow, wait) });
-  const releaseOf = (run: Code) => ({ ...running(orderOf(run), passenger), ...config });
+  const releaseOf = (run: Code) => ({
+    ...config,
+    workflows: { ...running(orderOf(run), passenger).workflows, redact },
+  });
   const workflowStore = memoryWorkflowStore();
   const fleet = await startFleet(releaseOf(code), { workers: 1, workflowStore });
   await fleet.workflows.start('order', { id: 'A', input: null });
@@ -61,14 +68,14 @@ describe('a step that returns messages', () => {
         stepResult(step, 7, ledger.message('a'), ledger.message('b')),
       );
       await flow.publish(ledger, 'c');
-      const nothing = await flow.step('note', () => (payment > 0 ? success(ledger.message('d')) : poison('no')));
+      const noted = flow.step('note', () => (payment > 0 ? success(ledger.message('d')) : poison('no')));
       expectTypeOf(payment).toEqualTypeOf<number>();
-      expectTypeOf(nothing).toEqualTypeOf<undefined>();
-      return [payment, typeof nothing];
+      expectTypeOf(noted).resolves.toEqualTypeOf<undefined>();
+      return Promise.all([payment, noted]);
     });
 
     expect(await after()).toEqual({ status: 'completed', entries: ['a', 'b', 'c', 'd'] });
-    expect(await handle().result()).toEqual([7, 'undefined']);
+    expect(await handle().result()).toEqual([7, undefined]);
     expect(await format()).toBe(8);
     await replay();
   });
@@ -130,6 +137,15 @@ describe('a step that returns messages', () => {
     await after();
 
     expect(fleet.published(ledger)).toMatchObject([{ payload: 'charge p1', properties: { tenant: 'acme' } }]);
+  });
+
+  it('passes a rehearsal, which publishes nothing', async () => {
+    const { fleet, after } = await startOrder(payAndWait);
+
+    const { findings } = await fleet.operate((config, transport) => rehearse(config, transport));
+
+    expect(findings.filter(({ status }) => status === 'error' || status === 'unchecked')).toEqual([]);
+    expect(await after()).toEqual({ status: 'running', entries: ['charge p1'] });
   });
 
   it('shows them in the timeline and among the spans', async () => {
