@@ -71,7 +71,7 @@ describe('a step that returns messages', () => {
       const noted = flow.step('note', () => (payment > 0 ? success(ledger.message('d')) : poison('no')));
       expectTypeOf(payment).toEqualTypeOf<number>();
       expectTypeOf(noted).resolves.toEqualTypeOf<undefined>();
-      return Promise.all([payment, noted]);
+      return noted.then((nothing) => [payment, nothing]);
     });
 
     expect(await after()).toEqual({ status: 'completed', entries: ['a', 'b', 'c', 'd'] });
