@@ -33,7 +33,11 @@ export type { MemoryAttemptStoreOptions } from './stores/memory/memory-attempt-s
 export { WorkflowTest, testWorkflow } from './testing/workflow/test-workflow.js';
 export type { TestWorkflowOptions, WorkflowStepStubs } from './testing/workflow/test-workflow.js';
 export { workflowCrashes } from './testing/workflow/workflow-crashes.js';
-export type { CrashEvent, CrashOptions, CrashScenario, CrashedRun } from './testing/workflow/workflow-crashes.js';
+export type { CrashOptions, CrashedRun } from './testing/workflow/workflow-crashes.js';
+export type { CrashEvent, CrashScenario } from './testing/workflow/scenario.js';
+export { checkSaga } from './testing/saga/check-saga.js';
+export type { CheckSagaOptions } from './testing/saga/check-saga.js';
+export type { SagaRun, SagaScenario } from './testing/saga/saga-scenario.js';
 export { replayHistory } from './testing/workflow/replay-history.js';
 export type { ReplayHistoryOptions } from './testing/workflow/replay-history.js';
 export type { StepRunRecord } from './testing/workflow/step-run-tracker.js';

@@ -1,13 +1,20 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { Command } from '../../workflow/replay/command.js';
+import type { StepCommand } from '../../workflow/replay/commands/step.js';
+import type { StepStub } from '../../workflow/steps/step-plugins.js';
 import type { RunningStep, ExtendedStep } from '../../workflow/define/step-options.js';
 import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../../workflow/base/workflows-options.js';
 import type { StepRunTracker } from './step-run-tracker.js';
+
+/** Called before each attempt. @param stub undefined for a step that a handler executes */
+export type WrapStep = (workflow: WorkflowKey, command: StepCommand, stub: StepStub | undefined) => StepStub | undefined;
 
 export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>(
   options: Options,
   stubs: Readonly<Record<string, (context: ExtendedStep) => unknown>> = {},
   ledger: StepRunTracker,
+  wrapStep: WrapStep = (_workflow, _command, stub) => stub,
 ): Options {
   const stubFor: StepStubs = ({ name, id }, command) => {
     const step = stepStubNameOf(command);
@@ -22,9 +29,11 @@ export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>
     };
     return Object.assign(run, { replacesFunction: own !== undefined });
   };
-  return { ...options, [STEP_STUBS_TEST_HOOK]: stubFor };
+  const wrappedStubFor: StepStubs = (workflow, command) => wrapStep(workflow, command, stubFor(workflow, command));
+  return { ...options, [STEP_STUBS_TEST_HOOK]: wrappedStubFor };
 }
 
-function stepStubNameOf({ kind, name }: Command): string {
+/** The name of a step in the test kit. */
+export function stepStubNameOf({ kind, name }: Command): string {
   return kind === 'compensate' ? `undo ${name}` : name;
 }

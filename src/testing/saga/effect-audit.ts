@@ -1,0 +1,109 @@
+// Judges one run of a saga. Each effect must be kept by a completed run, undone once, or left to the operator of a stuck run.
+import { isCommandEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
+import { recordedKeyOf } from '../../workflow/records/recorded-keys.js';
+import { stuckStepsOf } from '../../workflow/records/stuck-commands.js';
+import { describeWait } from '../../workflow/replay/command.js';
+import type { FailedScopes } from './failed-scopes.js';
+import { findAwaitingParent, findOutermostRun, isOver, type RecordedRun } from './recorded-runs.js';
+import type { SeenStep } from './saga-faults.js';
+
+export interface SagaFacts {
+  readonly runs: readonly RecordedRun[];
+  readonly steps: readonly SeenStep[];
+  readonly failedScopes: ReadonlyMap<RecordedRun, FailedScopes>;
+  readonly nothingToUndo: readonly string[];
+}
+
+/** Why the work of a step or a child is left behind. */
+interface Leak {
+  readonly reason: string;
+  readonly command: CommandEntry;
+}
+
+export function auditSaga(facts: SagaFacts): readonly string[] {
+  const { runs, steps, nothingToUndo } = facts;
+  const stepsByKey = new Map(steps.map((step) => [step.idempotencyKey, step]));
+  const namedKeys = new Set(runs.flatMap((run) => stuckStepsOf(run).map(({ idempotencyKey }) => idempotencyKey)));
+  const problems: string[] = [];
+  for (const run of runs) {
+    problems.push(...findProblemsOfOpenRun(run, runs));
+    for (const command of run.journal.filter(isCommandEntry)) {
+      const step = stepsByKey.get(recordedKeyOf(run, command));
+      if (step === undefined || step.isCompensation || nothingToUndo.includes(step.name)) continue;
+      if (!hasHadEffect(step, run, command) || namedKeys.has(step.idempotencyKey)) continue;
+      const leak = findLeak(run, command, facts);
+      if (leak !== undefined) problems.push(`${step.label} had its effect, but ${leak.reason}; ${remedyFor(step, leak)}`);
+    }
+  }
+  return problems;
+}
+
+function findProblemsOfOpenRun(run: RecordedRun, runs: readonly RecordedRun[]): readonly string[] {
+  const { status, record } = run;
+  if (status === 'blocked') return [`${nameOf(run)} is blocked: ${record.error?.message}`];
+  if (status === 'running' && !isPartOfStuckSaga(run, runs)) {
+    const waits = record.waits.map(describeWait).join(', ') || 'a worker';
+    return [`${nameOf(run)} has not ended, and waits for ${waits}; add an event that ends the wait, or raise "lastsMs"`];
+  }
+  // The other questions come from a provider's fault. This one comes with every rollback.
+  return stuckStepsOf(run)
+    .filter(({ kind }) => kind === 'completed-child')
+    .map(
+      ({ stepName, child }) =>
+        `${nameOf(run)} is stuck, because nothing undoes its child ${stepName} ${child?.id}; add "compensate" to flow.child`,
+    );
+}
+
+function isPartOfStuckSaga(run: RecordedRun, runs: readonly RecordedRun[]): boolean {
+  const outermost = findOutermostRun(run, runs);
+  return runs.some((other) => other.status === 'stuck' && findOutermostRun(other, runs) === outermost);
+}
+
+/** The reply of a remote step may also come from an outbox, which the kit does not watch. */
+function hasHadEffect(step: SeenStep, run: RecordedRun, { at }: CommandEntry): boolean {
+  return endOf(run, at) === 'completed' || (step.hasSucceeded && !step.isTransactional);
+}
+
+/** Follows the work of a command up through the runs that await it. */
+function findLeak(run: RecordedRun, command: CommandEntry, facts: SagaFacts): Leak | undefined {
+  const undoCount = countUndos(run, command);
+  if (undoCount === 1) return undefined;
+  if (undoCount > 1) return { command, reason: `${nameOf(run)} has undone it ${undoCount} times` };
+  const end = endOf(run, command.at);
+  if (end === 'failed' || (isOver(run) && end !== 'completed')) {
+    return { command, reason: `${nameOf(run)} went on without its result, and nothing undid it` };
+  }
+  // The operator's answer lets the run go on, or else the run is reported itself.
+  if (!isOver(run)) return undefined;
+  if (run.status !== 'completed' && run.status !== 'continued') {
+    return { command, reason: `${nameOf(run)} ended as ${run.status}, and nothing undid it` };
+  }
+  const scope = facts.failedScopes.get(run)?.get(command.at);
+  if (scope !== undefined) return { command, reason: `scope "${scope}" of ${nameOf(run)} failed, and nothing undid it` };
+  const parent = findAwaitingParent(run, facts.runs);
+  return parent && findLeak(parent.run, parent.command, facts);
+}
+
+function countUndos(run: RecordedRun, { at }: CommandEntry): number {
+  const compensations = run.journal.filter(isCommandEntry).filter(({ undoes }) => undoes === at);
+  return compensations.filter((compensation) => endOf(run, compensation.at) === 'completed').length;
+}
+
+/** `late` means that the code received a failure, and that the run has a result for the compensation. */
+function endOf({ journal }: RecordedRun, at: number): 'open' | 'completed' | 'late' | 'failed' {
+  const entries = journal.filter((entry) => 'at' in entry && entry.at === at);
+  if (entries.some(({ kind }) => kind === 'completed')) return 'completed';
+  if (!entries.some(({ kind }) => kind === 'failed')) return 'open';
+  return entries.some((entry) => 'late' in entry && entry.late !== undefined) ? 'late' : 'failed';
+}
+
+function remedyFor({ hasCompensation }: SeenStep, { command }: Leak): string {
+  if (command.command === 'child') return `add "compensate" to flow.child(${command.name})`;
+  return hasCompensation
+    ? `its "compensate" needs a result, so remove onCancel: 'stop' and onExhausted: 'fail'`
+    : 'give the step "compensate", or list it in "nothingToUndo"';
+}
+
+function nameOf({ record: { name, id } }: RecordedRun): string {
+  return `${name} ${id}`;
+}

@@ -1,0 +1,76 @@
+// Keeps the journal of every run, because `continueAsNew` and the reuse of an id delete it from the store.
+import {
+  hasEnded,
+  isCommandEntry,
+  type CommandEntry,
+  type WorkflowStatus,
+} from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot, WorkflowStore, WorkflowWrite } from '../../ports/workflow-store.js';
+import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
+import { isInternalRecord } from '../../workflow/records/record-kinds.js';
+
+export interface RecordedRun extends Pick<WorkflowSnapshot, 'record' | 'journal'> {
+  readonly status: WorkflowStatus | 'continued';
+}
+
+export function isOver({ status }: RecordedRun): boolean {
+  return status === 'continued' || hasEnded(status);
+}
+
+export class RunRecorder {
+  readonly #memory: WorkflowStore = memoryWorkflowStore();
+  readonly #runsThatAreOver: RecordedRun[] = [];
+
+  /** The store for the worker. */
+  readonly store: WorkflowStore = new Proxy(this.#memory, {
+    get: (target, name) => {
+      if (name === 'write') return (key: WorkflowKey, write: WorkflowWrite) => this.#write(key, write);
+      const value: unknown = Reflect.get(target, name);
+      return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
+    },
+  });
+
+  async readRuns(): Promise<readonly RecordedRun[]> {
+    const runs = [...this.#runsThatAreOver];
+    for (const record of await this.#memory.list({ limit: Number.MAX_SAFE_INTEGER })) {
+      const isKnown = hasEnded(record.status) || isInternalRecord(record);
+      const snapshot = isKnown ? undefined : await this.#memory.read(record);
+      if (snapshot !== undefined) runs.push({ ...snapshot, status: snapshot.record.status });
+    }
+    return runs;
+  }
+
+  async #write(key: WorkflowKey, write: WorkflowWrite): ReturnType<WorkflowStore['write']> {
+    const { status } = write.change;
+    const endsRun = (status === 'continued' || hasEnded(status)) && !isInternalRecord(key);
+    const before = endsRun ? await this.#memory.read(key) : undefined;
+    const answer = await this.#memory.write(key, write);
+    if (before === undefined || answer.writeVersion === write.expectedVersion) return answer;
+    const record = status === 'continued' ? before.record : { ...before.record, status };
+    this.#runsThatAreOver.push({ record, journal: [...before.journal, ...write.entries], status });
+    return answer;
+  }
+}
+
+/** Returns the run that awaits this child, and its command. Nothing awaits a detached child. */
+export function findAwaitingParent(
+  { record: { parent, parentSeed } }: RecordedRun,
+  runs: readonly RecordedRun[],
+): { readonly run: RecordedRun; readonly command: CommandEntry } | undefined {
+  if (parent === undefined) return undefined;
+  const run = runs.findLast(
+    ({ record }) =>
+      record.name === parent.name &&
+      record.id === parent.id &&
+      record.run === parent.run &&
+      record.seed === (parentSeed ?? record.seed),
+  );
+  const command = run?.journal.filter(isCommandEntry).find(({ at }) => at === parent.at);
+  return run === undefined || command === undefined || command.awaits === 'start' ? undefined : { run, command };
+}
+
+/** Returns the outermost run that awaits this one, or else the run itself. */
+export function findOutermostRun(run: RecordedRun, runs: readonly RecordedRun[]): RecordedRun {
+  const parent = findAwaitingParent(run, runs);
+  return parent === undefined ? run : findOutermostRun(parent.run, runs);
+}
