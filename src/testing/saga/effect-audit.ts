@@ -22,18 +22,22 @@ interface Leak {
 
 export function auditSaga(facts: SagaFacts): readonly string[] {
   const { runs, steps, nothingToUndo } = facts;
-  const stepsByKey = new Map(steps.map((step) => [step.idempotencyKey, step]));
+  const placesByKey = new Map(
+    runs.flatMap((run) =>
+      run.journal.filter(isCommandEntry).map((command) => [recordedKeyOf(run, command), { run, command }] as const),
+    ),
+  );
   const namedKeys = new Set(runs.flatMap((run) => stuckStepsOf(run).map(({ idempotencyKey }) => idempotencyKey)));
-  const problems: string[] = [];
-  for (const run of runs) {
-    problems.push(...findProblemsOfOpenRun(run, runs));
-    for (const command of run.journal.filter(isCommandEntry)) {
-      const step = stepsByKey.get(recordedKeyOf(run, command));
-      if (step === undefined || step.isCompensation || nothingToUndo.includes(step.name)) continue;
-      if (!hasHadEffect(step, run, command) || namedKeys.has(step.idempotencyKey)) continue;
-      const leak = findLeak(run, command, facts);
-      if (leak !== undefined) problems.push(`${step.label} had its effect, but ${leak.reason}; ${remedyFor(step, leak)}`);
+  const problems = runs.flatMap((run) => findProblemsOfOpenRun(run, runs));
+  for (const step of steps) {
+    if (step.isCompensation || nothingToUndo.includes(step.name) || namedKeys.has(step.idempotencyKey)) continue;
+    const place = placesByKey.get(step.idempotencyKey);
+    if (place === undefined) {
+      problems.push(`${step.label} ran, but no history shows it`);
+      continue;
     }
+    const leak = hasHadEffect(step, place.run, place.command) ? findLeak(place.run, place.command, facts) : undefined;
+    if (leak !== undefined) problems.push(describeLeak(step, leak));
   }
   return problems;
 }
@@ -43,7 +47,9 @@ function findProblemsOfOpenRun(run: RecordedRun, runs: readonly RecordedRun[]): 
   if (status === 'blocked') return [`${nameOf(run)} is blocked: ${record.error?.message}`];
   if (status === 'running' && !isPartOfStuckSaga(run, runs)) {
     const waits = record.waits.map(describeWait).join(', ') || 'a worker';
-    return [`${nameOf(run)} has not ended, and waits for ${waits}; add an event that ends the wait, or raise "lastsMs"`];
+    return [
+      `${nameOf(run)} has not ended, and waits for ${waits}; add an event that ends the wait, or raise "lastsMs"`,
+    ];
   }
   // The other questions come from a provider's fault. This one comes with every rollback.
   return stuckStepsOf(run)
@@ -79,7 +85,9 @@ function findLeak(run: RecordedRun, command: CommandEntry, facts: SagaFacts): Le
     return { command, reason: `${nameOf(run)} ended as ${run.status}, and nothing undid it` };
   }
   const scope = facts.failedScopes.get(run)?.get(command.at);
-  if (scope !== undefined) return { command, reason: `scope "${scope}" of ${nameOf(run)} failed, and nothing undid it` };
+  if (scope !== undefined) {
+    return { command, reason: `scope "${scope}" of ${nameOf(run)} failed, and nothing undid it` };
+  }
   const parent = findAwaitingParent(run, facts.runs);
   return parent && findLeak(parent.run, parent.command, facts);
 }
@@ -95,6 +103,10 @@ function endOf({ journal }: RecordedRun, at: number): 'open' | 'completed' | 'la
   if (entries.some(({ kind }) => kind === 'completed')) return 'completed';
   if (!entries.some(({ kind }) => kind === 'failed')) return 'open';
   return entries.some((entry) => 'late' in entry && entry.late !== undefined) ? 'late' : 'failed';
+}
+
+function describeLeak(step: SeenStep, leak: Leak): string {
+  return `${step.label} had its effect, but ${leak.reason}; ${remedyFor(step, leak)}`;
 }
 
 function remedyFor({ hasCompensation }: SeenStep, { command }: Leak): string {

@@ -151,14 +151,22 @@ export class FaultInjector {
         await this.#cancel(step);
         return attempt.fail(LOST_REQUEST);
       case 'cancelled-during':
-        return attempt.run().finally(() => this.#cancel(step));
+        return this.#runAndCancel(step, attempt);
       case 'cancelled-and-answer-lost':
-        await attempt.run().finally(() => this.#cancel(step));
+        await this.#runAndCancel(step, attempt);
         return attempt.fail(LOST_ANSWER);
       case 'cancelled-after':
         return attempt.run().finally(() => {
           this.#cancellationAfterStep = sleep(this.#host.clock(), RESULT_DELIVERY_MS).then(() => this.#cancel(step));
         });
+    }
+  }
+
+  async #runAndCancel<Answer>(step: SeenStep, attempt: Attempt<Answer>): Promise<Answer> {
+    try {
+      return await attempt.run();
+    } finally {
+      await this.#cancel(step);
     }
   }
 

@@ -86,6 +86,8 @@ export class SagaClock {
 }
 
 function hasOwnWork({ status, waits }: WorkflowRecord): boolean {
-  const isPassive = waits.every(({ command, limiter }) => limiter === undefined && ['child', 'signal'].includes(command));
+  const isPassive = waits.every(
+    ({ command, limiter }) => limiter === undefined && ['child', 'signal'].includes(command),
+  );
   return status === 'running' && (waits.length === 0 || !isPassive);
 }

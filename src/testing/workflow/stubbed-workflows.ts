@@ -8,7 +8,11 @@ import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../
 import type { StepRunTracker } from './step-run-tracker.js';
 
 /** Called before each attempt. @param stub undefined for a step that a handler executes */
-export type WrapStep = (workflow: WorkflowKey, command: StepCommand, stub: StepStub | undefined) => StepStub | undefined;
+export type WrapStep = (
+  workflow: WorkflowKey,
+  command: StepCommand,
+  stub: StepStub | undefined,
+) => StepStub | undefined;
 
 export function withStepStubs<Options extends Omit<WorkflowsOptions, 'runtime'>>(
   options: Options,

@@ -25,7 +25,9 @@ describe('checkSaga by itself', () => {
       definitions: [workflow('order', (flow) => buy(flow, provider, 'charge', { onCancel: 'stop' }))],
     }));
 
-    expect(failure).toContain('cancelled-and-answer-lost at charge of order A-1:\n  charge of order A-1 had its effect');
+    expect(failure).toContain(
+      'cancelled-and-answer-lost at charge of order A-1:\n  charge of order A-1 had its effect',
+    );
     expect(failure).toContain("remove onCancel: 'stop'");
   });
 
@@ -98,7 +100,7 @@ describe('checkSaga by itself', () => {
     const failure = await failureOf((provider) => ({
       definitions: [
         workflow('order', (flow) =>
-          buy(flow, provider, 'charge').catch((error: { details: { code: string } }) => error.details.code),
+          buy(flow, provider, 'charge').catch((error: unknown) => (error as { details: { code: string } }).details.code),
         ),
       ],
     }));
@@ -111,7 +113,9 @@ describe("checkSaga with the scenario's check", () => {
   it('finds a step that ignores its key', async () => {
     const failure = await failureOf((provider) => ({
       definitions: [
-        workflow('order', (flow) => flow.step('charge', () => provider.buy('charge'), { compensate: undoAt(provider) })),
+        workflow('order', (flow) =>
+          flow.step('charge', () => provider.buy('charge'), { compensate: undoAt(provider) }),
+        ),
       ],
       check: holdsAllOrNothing(provider, 'charge'),
     }));

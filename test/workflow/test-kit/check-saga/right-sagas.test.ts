@@ -1,6 +1,6 @@
 // The faults that `checkSaga` injects, and the right sagas that it must pass.
 import { setTimeout as delay } from 'node:timers/promises';
-import { days, defineHandler, hours, minutes, success, topic } from 'pulsework';
+import { days, defineHandler, hours, minutes, poison, success, topic } from 'pulsework';
 import { checkSaga, memoryOutbox } from 'pulsework/testing';
 import { Workflow, remoteStep, stepResult, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -144,7 +144,9 @@ it.each<{ name: string; saga: Saga; reaches: string }>([
     saga: (provider) => ({
       definitions: [
         workflow('order', async (flow) => {
-          const byAir = flow.scope('by air', () => buy(flow, provider, 'flight').then(() => buy(flow, provider, 'taxi')));
+          const byAir = flow.scope('by air', () =>
+            buy(flow, provider, 'flight').then(() => buy(flow, provider, 'taxi')),
+          );
           await byAir.catch(() => buy(flow, provider, 'train'));
         }),
       ],
@@ -164,6 +166,19 @@ it.each<{ name: string; saga: Saga; reaches: string }>([
       events: [START, { afterMs: minutes(5), workflow: 'order', id: 'A-1', signal: 'packed', payload: true }],
       nothingToUndo: ['quote'],
       check: holdsAllOrNothing(provider, 'charge'),
+    }),
+  },
+  {
+    name: 'a last step whose compensation asks for an operator',
+    reaches: 'cancelled-and-answer-lost at ship of order A-1',
+    saga: (provider) => ({
+      definitions: [
+        workflow('order', async (flow) => {
+          await buy(flow, provider, 'charge');
+          await buy(flow, provider, 'ship', { compensate: () => poison('has shipped') });
+        }),
+      ],
+      check: holdsAllOrNothing(provider, 'charge', 'ship'),
     }),
   },
   {
