@@ -100,7 +100,9 @@ describe('checkSaga by itself', () => {
     const failure = await failureOf((provider) => ({
       definitions: [
         workflow('order', (flow) =>
-          buy(flow, provider, 'charge').catch((error: unknown) => (error as { details: { code: string } }).details.code),
+          buy(flow, provider, 'charge').catch(
+            (error: unknown) => (error as { details: { code: string } }).details.code,
+          ),
         ),
       ],
     }));
