@@ -57,6 +57,11 @@ export function onlyRepeatsRequests({ waits }: WorkflowRecord): boolean {
   );
 }
 
+/** Whether a workflow wakes only to meet its mistake again. A grace period would end it. */
+export function waitsForDeploy(record: WorkflowRecord, workflows: readonly DeclaredWorkflow[]): boolean {
+  return record.status === 'blocked' && deadlineOf(record, workflows) === undefined;
+}
+
 /** Whether a workflow polls for a result, and some workflow has ended since it last asked. */
 export async function hasPromisingPoll(store: WorkflowStore): Promise<boolean> {
   const records = await store.list({ limit: Number.MAX_SAFE_INTEGER });

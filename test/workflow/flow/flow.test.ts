@@ -352,24 +352,24 @@ describe("workflow payloads above the broker's message size limit", () => {
     expect(await test.published('papers')).toEqual(['small']);
   });
 
-  it("make flow.child() reject in the parent workflow if they are the child's input or result, and above 16 MiB", async () => {
+  it('make flow.child() reject if they are an input above 16 MiB, and block the child if they are its result', async () => {
     const huge = LARGE.repeat(3);
+    let rejection: unknown;
     const Child = defineWorkflow({ name: 'child', version: 1, input: z.string(), run: async () => huge });
     const Parent = defineWorkflow({
       name: 'parent',
       version: 1,
       input: z.null(),
       async run(flow) {
-        const first = await flow.child(Child, huge, { id: 'c-1' }).catch(causeOf);
-        return [first, await flow.child(Child, 'small', { id: 'c-2' }).catch(causeOf)];
+        rejection = await flow.child(Child, huge, { id: 'c-1' }).catch(causeOf);
+        await flow.child(Child, 'small', { id: 'c-2' }).catch(causeOf);
       },
     });
     await using test = await testWorkflow([Parent, Child]);
     await test.start(Parent, { id: '1', input: null });
 
-    const tooLarge: unknown = expect.stringContaining('the limit is 16777216');
-    expect(await test.result(Parent, '1')).toEqual([tooLarge, tooLarge]);
-    expect((await test.describe(Child, 'c-2'))?.status).toBe('completed');
+    await expect(test.result(Parent, '1')).rejects.toThrow(/"c-2" is blocked: .*the limit is 16777216/);
+    expect(rejection).toContain('the limit is 16777216');
   });
 
   it("are truncated if they are a child's error, so the parent still receives the failure", async () => {
