@@ -205,7 +205,7 @@ describe('schemas', () => {
       before: run,
       after: { run, input: z.object({ cents: z.number(), rebate: z.number().optional() }) },
       input: { cents: 5, discount: 5 },
-      findings: [/ignores their "discount", and expects the optional "rebate"/],
+      findings: [/^error: .*would wait for a release that knows input field "discount"/],
     },
     'a batch is not checked against the schema of one signal': {
       ...unchanged({ run: collecting, signals: { go: z.boolean(), end: z.any() } }),

@@ -256,13 +256,13 @@ describe('changed values', () => {
       { guest: z.object({ names: z.array(z.string()) }) },
       /1 run .* stored signal "arrived".*\n.*1 run .* would reject signal "arrived" as it was last sent/,
     ],
-    [
-      'by renaming an optional field',
-      { options: { input: Stay.omit({ voucher: true }).extend({ coupon: z.string().optional() }) } },
-      /the input.*"voucher".*"coupon"/,
-    ],
   ])('a changed value %s causes a warning', async (_, change, text) => {
     expect(await verdictOf(await busyHotel(), hotel(change))).toMatchObject(passes(text));
+  });
+
+  test('renaming an optional input field that runs have received fails', async () => {
+    const input = Stay.omit({ voucher: true }).extend({ coupon: z.string().optional() });
+    expect(await verdictOf(await busyHotel(), hotel({ options: { input } }))).toMatchObject(fails(/input field "voucher"/));
   });
 
   test('a changed value that names a later signal causes a warning', async () => {
