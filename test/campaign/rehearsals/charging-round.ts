@@ -166,7 +166,7 @@ const deploys: Deploy[] = [
   safe('add a compensation', ['approved: true }));', 'approved: true }), { compensate: () => undefined });']),
   safe('add an optional signal field', ['minutes: z.number() }', 'minutes: z.number(), note: z.string().optional() }']),
   safe('add a stop reason', ["'power-loss']", "'power-loss', 'remote']"]),
-  safe('drop an unused field', ['  connector: z.number(),\n', '']),
+  unsafe('drop an unused input field', /connector/, ['  connector: z.number(),\n', '']),
   safe('require integers that are integers', ['seq: z.number()', 'seq: z.int().nonnegative()']),
   safe('enlarge the batches', ['maxMessages: 100', 'maxMessages: 500']),
   safe('rename a handler with its own scope', ["name: 'credit'", "name: 'credit-wallet'"]),
