@@ -3,7 +3,8 @@
 import { hasErrorClass } from '../../core/base/error-class.js';
 import { isError, toError } from '../../core/base/errors.js';
 import { findRefusedValue } from '../../core/base/refused-value.js';
-import type { CommandEntry, JournalEntry } from '../../core/records/workflow-journal.js';
+import { FORMAT_BY_FEATURE } from '../../core/records/journal-features.js';
+import { readFormatVersion, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import {
   isOperationFailure,
@@ -34,6 +35,8 @@ export class Mistakes {
   readonly #correctionCountByAt = new Map<number, number>();
   #lastFinishedTurn = -1;
   #hasBlocked = false;
+  /** A replay stops at the mistake, so it never applies the marker behind it. */
+  #isMarked = false;
 
   constructor(host: MistakeHost, format: JournalFormat) {
     this.#host = host;
@@ -44,6 +47,7 @@ export class Mistakes {
   expect(journal: readonly JournalEntry[]): void {
     this.#lastFinishedTurn = lastFinishedTurn(journal, true);
     for (const entry of journal) {
+      this.#isMarked ||= (readFormatVersion(entry) ?? 0) >= FORMAT_BY_FEATURE.blockedMistake;
       if (entry.kind !== 'command' || entry.corrects === undefined) continue;
       this.#correctionCountByAt.set(entry.corrects, (this.correctionCountOf(entry.corrects) ?? 0) + 1);
     }
@@ -56,7 +60,7 @@ export class Mistakes {
 
   /** Returns the marker that keeps release 1.9.0 from running past the mistake, unless the journal has it. */
   newMarkers(atMs: number): readonly CommandEntry[] {
-    return this.#hasBlocked ? this.#format.requiredMarkers(atMs) : [];
+    return this.#hasBlocked && !this.#isMarked ? this.#format.requiredMarkers(atMs) : [];
   }
 
   /** @returns false if the run has already gone past the mistake */

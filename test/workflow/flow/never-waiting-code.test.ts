@@ -101,7 +101,8 @@ describe('a completed workflow step does not run again', () => {
     await test.start(job, START);
 
     await expect(test.result(job, '1')).rejects.toThrow('its schema threw: the schema is broken');
-    expect(test.steps).toEqual(['charge', 'undo charge']);
+    await test.restart();
+    expect(test.steps).toEqual(['charge']);
   });
 
   it('when the workflow fails with an oversized child start pending', async () => {

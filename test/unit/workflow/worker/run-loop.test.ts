@@ -362,12 +362,12 @@ it('a turn with 100 entries is stored before the code goes on', async () => {
   expect([worker.calls.filter((call) => call === 'write').length, await worker.status()]).toEqual([2, 'completed']);
 });
 
-it('no further step starts once a remote step that cannot be sent has failed the run', async () => {
+it('no further step starts once a remote step that cannot be sent has blocked the run', async () => {
   const worker = await activated((flow, work) =>
     flow.all([flow.step('charge', { topic: 'charges', input: 'x'.repeat(2 ** 20) }), work('ship')]),
   );
 
-  expect(await worker.history()).toEqual(['command charge', 'command ship', 'failed charge', 'ended']);
+  expect(await worker.history()).toEqual(['command charge', 'command ship', 'failed charge']);
 });
 
 it('a step that awaits its reply times out beside a running step', async () => {
