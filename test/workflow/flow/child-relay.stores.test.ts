@@ -13,7 +13,7 @@ const SCANS = { scanIntervalMs: 50 };
 
 /** Runs a parent on a worker that never relays. */
 async function resultOfParent(fleet: Fleet, input: unknown): Promise<unknown> {
-  const root = define('root', (flow) => flow.child(leaf, input as number));
+  const root = define('root', (flow) => flow.child(leaf, input as number).catch(String));
   const store = storeWith(fleet.newStore(), { takeOutgoing: async () => [] });
   const { workflows } = await fleet.worker([root, leaf], { ...SCANS, store });
   return (await workflows.start(root, { id: 'a', input: 0 })).result();
@@ -25,8 +25,8 @@ onEveryStore('a child starts although every message of the relaying worker is lo
   expect(await resultOfParent(fleet, 1)).toBe(2);
 });
 
-onEveryStore('invalid input fails the parent although the relaying worker cannot validate it', async (fleet) => {
+onEveryStore('the parent learns of invalid input although the relaying worker cannot validate it', async (fleet) => {
   await fleet.worker([other], SCANS);
 
-  await expect(resultOfParent(fleet, 'one')).rejects.toThrow('does not match the schema');
+  await expect(resultOfParent(fleet, 'one')).resolves.toContain('does not match the schema');
 });

@@ -2,7 +2,14 @@
 import { Runtime, minutes, seconds, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { testWorkflow } from 'pulsework/testing';
-import { Workflows, defineWorkflow, memoryWorkflowStore, stepFailure, type ExtendedFlow, type WorkflowError } from 'pulsework/workflow';
+import {
+  Workflows,
+  defineWorkflow,
+  memoryWorkflowStore,
+  stepFailure,
+  type ExtendedFlow,
+  type WorkflowError,
+} from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -126,10 +133,12 @@ it.each(CHANGED)('%s is rejected as a step result and as a workflow input', asyn
 
 describe('a parent workflow is notified that its child workflow could not start', () => {
   it('because the input is invalid', async () => {
-    const parent = job((flow) => flow.child('strict', 'no number').catch((error: unknown) => {
- const { code, message } = error as WorkflowError;
- return { code, message };
- }));
+    const parent = job((flow) =>
+      flow.child('strict', 'no number').catch((error: unknown) => {
+        const { code, message } = error as WorkflowError;
+        return { code, message };
+      }),
+    );
     await using test = await testWorkflow([parent, strict]);
     await test.start(parent, START);
 
