@@ -92,14 +92,27 @@ export class ReceivedValues {
    * @returns whether it blocked the run
    */
   async blockOnSecondTransform(wait: Command, stored: unknown, checked: ParseResult): Promise<boolean> {
-    if (wait.resultSchema === undefined || !('parsed' in checked)) return false;
+    if (!('parsed' in checked)) return false;
     const transformed = findTransformedFields(stored, checked.parsed.value);
-    // A transform such as `trim()` does no harm twice.
-    const [path] = await findRepeatedTransforms(wait.resultSchema, checked.parsed.value, transformed);
+    // The wait may add a transform of its own, and one such as `trim()` does no harm twice.
+    const repeated = this.#topicSchemasOf(wait).map((schema) =>
+      findRepeatedTransforms(schema, checked.parsed.value, transformed),
+    );
+    const [path] = (await Promise.all(repeated)).flat();
     if (path === undefined) return false;
     const remedy = `the schema of its trigger's topic has run, so remove the transform from the "payload" option of the wait`;
     this.#host.block(`the payload for ${JSON.stringify(wait.name)} ${describeSecondTransform(path, remedy)}`);
     return true;
+  }
+
+  #topicSchemasOf({ name, awaits }: Command): readonly StandardSchemaV1[] {
+    const { triggers = [] } = this.#host.workflow.options;
+    const ownTriggers = triggers.filter((each) =>
+      awaits === 'callback'
+        ? each.kind === 'callback' && each.callback === name
+        : each.kind === 'signal' && each.signal === name,
+    );
+    return ownTriggers.flatMap(({ topic }) => topic.schema ?? []);
   }
 
   /** Parses the value of an entry that a retry has kept, unless it has been. A problem blocks the workflow. */

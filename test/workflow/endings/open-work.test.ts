@@ -233,7 +233,7 @@ it('a worker executes 100 workflows at once by default', async () => {
   expect(run.test.steps).toHaveLength(100);
 });
 
-it('a run that returns while a signal handler is running logs a warning', async () => {
+it('a run that returns while a signal handler waits is blocked', async () => {
   const code = main(async (flow) => {
     flow.onSignal('add', () => flow.sleep('slow', minutes(1)));
     await flow.signal('close');
@@ -241,7 +241,7 @@ it('a run that returns while a signal handler is running logs a warning', async 
   await using run = await startInKit([code]);
   for (const name of ['add', 'close']) await run.test.signal('main', 'A', name);
 
-  expect(run.logs).toContainEqual(expect.stringContaining('await flow.handlersFinished() first'));
+  await expect(run.test.result('main', 'A')).rejects.toThrow(/blocked.*await flow.handlersFinished\(\) first/);
 });
 
 it('a signal handler can be added to a running workflow without a patch', async () => {

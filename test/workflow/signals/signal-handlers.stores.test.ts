@@ -52,15 +52,15 @@ inVirtualTime('an error in a signal handler fails the workflow, and a retry repl
   expect(await result()).toEqual(['a', 'b', 'c']);
 });
 
-inVirtualTime('a run that continues while a signal handler is running logs a warning', async (fleet) => {
+inVirtualTime('a run that continues while a signal handler is running is blocked', async (fleet) => {
   const { after, handle } = await startWithLedger(fleet, async (flow, work, input) => {
     flow.onSignal('add', () => work('slow', 200));
     if (input === null) await flow.sleep('pause', 100).then(() => flow.continueAsNew('second'));
   });
   await handle.signal('add');
 
-  expect(await after(300)).toEqual(['completed', 'slow']);
-  expect(fleet.logs).toEqual([expect.stringContaining('await flow.handlersFinished() first')]);
+  expect(await after(300)).toEqual(['blocked', 'slow']);
+  expect((await handle.describe())?.error?.message).toContain('await flow.handlersFinished() first');
 });
 
 inVirtualTime('a handler that waits for all handlers blocks the workflow', async (fleet) => {
