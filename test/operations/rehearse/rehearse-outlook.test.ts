@@ -22,6 +22,7 @@ import {
 describe('harm', () => {
   const Receipt = z.object({ cents: z.number() });
   const checked = topic('receipts', { payload: Receipt });
+  const compacted = topic('receipts', { payload: Receipt, tombstones: true });
   const returnsNaN = /^error: 1 run of .* would later produce NaN as the result/;
   const mayReturnNaN = /^warning: 1 run of .* may later produce NaN as the result$/;
 
@@ -39,8 +40,8 @@ describe('harm', () => {
       findings: [/^error: 1 run of .* would later fail the schema of the message to "receipts"/],
     },
     'a tombstone needs no schema': {
-      before: afterGo((flow) => flow.publish(checked, null as never, { key: 'a' })),
-      after: afterGo((flow) => flow.publish(checked, null as never, { key: 'a' })),
+      before: afterGo((flow) => flow.publish(compacted, null, { key: 'a' })),
+      after: afterGo((flow) => flow.publish(compacted, null, { key: 'a' })),
       findings: [],
     },
     'an invalid input for the next run blocks': {
