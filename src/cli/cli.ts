@@ -214,27 +214,17 @@ export class Cli {
 
   /** Returns if the user agrees or passed `--yes`. @throws CliError otherwise */
   async confirm(question: string): Promise<void> {
-    await this.confirmOrChoose(question, []);
-  }
-
-  /** Like `confirm`. @returns the index of the alternative that the user has chosen instead, if any */
-  async confirmOrChoose(question: string, alternatives: readonly string[]): Promise<number | undefined> {
-    if (this.#options.yes === true) return undefined;
+    if (this.#options.yes === true) return;
     const { stdin, stderr } = this.host;
     this.out.printToStderr(question);
     if (stdin.isTTY !== true) throw new CliError('cannot ask without a terminal; pass --yes to confirm', EXIT.usage);
-    const numbers = alternatives.map((_, index) => String(index + 1));
-    for (const [index, text] of alternatives.entries()) this.out.printToStderr(`  ${numbers[index]}) ${text}`);
-    stderr.write(`[${[...numbers, 'y', 'N'].join('/')}] `);
+    stderr.write('[y/N] ');
     const signal = this.#interruptController?.signal;
     const lines = createInterface({ input: stdin, signal });
     const answer = await lines[Symbol.asyncIterator]().next();
     lines.close();
     signal?.throwIfAborted();
-    const reply = String(answer.value).trim();
-    if (numbers.includes(reply)) return numbers.indexOf(reply);
-    if (/^y(es)?$/i.test(reply)) return undefined;
-    throw new CliError('cancelled; nothing was changed');
+    if (!/^y(es)?$/i.test(String(answer.value).trim())) throw new CliError('cancelled; nothing was changed');
   }
 
   /** Runs `cleanup` when the command ends, in reverse order of registration. */

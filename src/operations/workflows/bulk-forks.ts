@@ -75,7 +75,7 @@ export async function selectOriginals(
         // The original still has the results that an earlier repair has corrected.
         const source = forks.findLast((each) => each.status === 'completed') ?? record;
         const { status, createdMs } = source;
-        const warning = await describeRerun(client, source, { ...fork, kind: 'fork' }, undefined, memo);
+        const warning = await describeRerun(client, source, { ...fork, kind: 'fork' }, memo);
         const isRevived =
           status === 'failed' && (await wasCancelled(operations, source).catch(ignoreDamagedOrUnreadable));
         // The id keeps the command from merging this warning with those of other workflows.

@@ -64,22 +64,6 @@ function childrenWithoutResult(
   });
 }
 
-/** The children that had not reported to their parent, and have not compensated their steps. A fork repeats their work. */
-export async function describeLeftChildren(
-  { journal }: Pick<WorkflowSnapshot, 'journal'>,
-  read: (key: WorkflowKey) => Promise<WorkflowRecord | undefined>,
-): Promise<readonly string[]> {
-  const left: string[] = [];
-  for (const { key } of uncompletedChildren(journal)) {
-    // The client may lack the type of a child that another service runs.
-    const child = await read(key).catch(() => undefined);
-    if (child?.status !== 'failed' && child?.status !== 'cancelled') {
-      left.push(`${describeKey(key)} is ${child?.status ?? 'in an unknown state'}`);
-    }
-  }
-  return left;
-}
-
 /** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
 async function awaitChildEnd(
   host: ClientHost,

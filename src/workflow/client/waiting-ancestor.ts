@@ -1,5 +1,5 @@
-// A rollback can wait at a step of a child that has ended. Only the retry of the waiting run keeps that step's idempotency
-// key, so a retry of the child alone would repeat the step's effect.
+// A rollback can wait at a step of a child that has ended. A retry of the child alone would change the answer to that
+// question while an operator looks for it.
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
@@ -18,7 +18,7 @@ export async function requireNoWaitingAncestor(
   if (ancestor === undefined) return;
   throw wrongStateError(
     { name: record.name, id: record.id },
-    `has a step that may have had its effect, and the rollback of ${describeKey(ancestor)} waits for it; retry that workflow instead, which keeps the step's idempotency key, or answer its question first`,
+    `has a step that may have had its effect, and the rollback of ${describeKey(ancestor)} waits for it; retry that workflow instead, or answer its question first`,
   );
 }
 

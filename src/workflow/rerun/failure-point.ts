@@ -1,6 +1,6 @@
 // Finds where a run went wrong: at `from`, or else at its cancellation or the operation whose error it threw.
 import { decodeEntry } from '../../core/records/decoded-entry.js';
-import { isCommandEntry, type JournalEntry, type JournalError } from '../../core/records/workflow-journal.js';
+import { isCommandEntry, type CommandEntry, type JournalEntry, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { stepFailedError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
@@ -11,8 +11,6 @@ type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 export interface FailurePoint {
   /** A journal index, or Infinity if nothing failed. */
   readonly index: number;
-  /** The journal index at which the failed operation began. */
-  readonly startIndex: number;
   /** The numbers of the commands whose failure or timeout ended the run. */
   readonly causes: readonly number[];
   /** Set by `from`. This command and all later ones run again. */
@@ -24,6 +22,13 @@ export function findFailurePoint(run: Run, from: string | number | undefined): F
   const point = from === undefined ? pointOfError(run) : pointOfCommand(run, from);
   const cancelled = run.journal.findIndex(({ kind }) => kind === 'cancelled');
   return cancelled < 0 ? point : { ...point, index: Math.min(point.index, cancelled) };
+}
+
+/** The `from` that selects a command: its name, or its number if the name would select another command. */
+export function selectorOf({ journal }: Run, command: CommandEntry): string | number {
+  const { at, name } = command;
+  const isFirst = journal.find((entry) => entry.kind === 'command' && entry.name === name) === command;
+  return isFirst && /\D/.test(name) ? name : at;
 }
 
 function pointOfCommand({ record, journal }: Run, from: string | number): FailurePoint {
@@ -39,7 +44,7 @@ function pointOfCommand({ record, journal }: Run, from: string | number): Failur
   }
   const index = journal.indexOf(first);
   const firstRerunCommand = journal.slice(0, index).filter(isCommandEntry).length;
-  return { index, startIndex: index, causes: [], firstRerunCommand };
+  return { index, causes: [], firstRerunCommand };
 }
 
 /** If the error leads to no operation, the code threw it in reaction to the last result that it received. */
@@ -59,10 +64,9 @@ function pointOfError({ record, journal }: Run): FailurePoint {
     !journal.some(({ kind }) => kind === 'cancelled') &&
     (question !== undefined || commands.some(({ command, isScoped }) => command === 'compensate' && isScoped !== true));
   if ((record.status !== 'failed' && !wasCompensating) || last === undefined) {
-    return { index: Infinity, startIndex: Infinity, causes: [] };
+    return { index: Infinity, causes: [] };
   }
-  const startIndex = journal.findIndex((entry) => entry === commands[last.at]);
-  return { index: journal.indexOf(last), startIndex, causes: [...causes, last.at] };
+  return { index: journal.indexOf(last), causes: [...causes, last.at] };
 }
 
 function wasCancelledByScope(entry: JournalEntry): boolean {

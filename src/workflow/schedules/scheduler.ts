@@ -1,8 +1,8 @@
 // The controller of one schedule. A workflow's id and its start's event id contain the tick, so repeating a start has no effect.
 import { minutes, seconds } from '../../core/base/options.js';
-import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
+import { toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { EventMessage } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
 import { storeEvent } from '../intake/event-intake.js';
@@ -31,11 +31,8 @@ import {
   type ScheduleCommand,
   type ScheduleState,
 } from './schedule-state.js';
+import { listOverlappingRuns } from './unfinished-runs.js';
 
-/** `running` is listed twice, so that a workflow that is resumed between two queries is not missed. */
-const UNFINISHED_STATUSES_TO_LIST = ['running', 'blocked', 'stuck', 'running'] as const;
-/** Further workflows are found once these have ended. */
-const MAX_LISTED_WORKFLOWS = 100;
 const NEWER_WORKER_POLL_MS = seconds(1);
 
 type Dependencies = IntakeDependencies & { readonly leaseMs: number; readonly trouble: TroubleMonitor };
@@ -182,7 +179,7 @@ class Scheduler {
     // A triggered workflow has to exist before a tick can overlap with it.
     if (state.queued.length === 0 || state.starting.length > 0) return state;
     const overlap = state.options?.overlap ?? 'allow';
-    const busy = overlap === 'allow' ? [] : await this.#listUnfinishedWorkflows(state.lastId);
+    const busy = await listOverlappingRuns(this.#deps.records, this.#workflowName, this.#scheduleId, state);
     if (overlap === 'replace') {
       for (const record of busy) {
         const eventId = `replace-${record.retries ?? 0}-${record.runOffset ?? 0}`;
@@ -207,20 +204,6 @@ class Scheduler {
 
   #countSkippedTicks(reason: 'overlap' | 'missed', count: number): void {
     this.#deps.telemetry.ticksSkipped({ workflow: this.#workflowName, schedule: this.#scheduleId, reason, count });
-  }
-
-  /** Includes triggered, retried and forked workflows. The latest one may have removed its search attribute. */
-  async #listUnfinishedWorkflows(lastId: string | undefined): Promise<readonly WorkflowRecord[]> {
-    const filter = {
-      name: this.#workflowName,
-      attributes: { [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
-      limit: MAX_LISTED_WORKFLOWS,
-    };
-    const { runs } = this.#deps.records;
-    const found = lastId === undefined ? [] : [await runs.getOutline({ name: this.#workflowName, id: lastId })];
-    for (const status of UNFINISHED_STATUSES_TO_LIST) found.push(...(await runs.listOutlines({ ...filter, status })));
-    const unfinished = found.flatMap((record) => (record === undefined || hasEnded(record.status) ? [] : record));
-    return [...new Map(unfinished.map((record) => [record.id, record])).values()];
   }
 
   /** @returns the reason if the event is rejected */

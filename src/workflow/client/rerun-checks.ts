@@ -1,0 +1,86 @@
+// Decides whether a retry or fork is accepted. A call and its dry run make the same checks.
+import { hasEnded } from '../../core/records/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { wrongStateError } from '../define/workflow-errors.js';
+import { stuckStepsOf } from '../records/stuck-commands.js';
+import { COMPLETED_CHILD_REMEDY } from '../records/stuck-questions.js';
+import { describeRefusal } from '../rerun/refusal.js';
+import type { RerunChoice, RerunRequest } from '../rerun/rerun-request.js';
+import type { StandingWork } from '../rerun/standing-work.js';
+import { canRetryStuckRun } from '../rerun/stuck-retry.js';
+import { findForbiddenOverlap } from '../schedules/unfinished-runs.js';
+import type { ClientHost } from './client-host.js';
+import { ReadMemo } from './read-memo.js';
+import { createFamilyReader, previewRerun, type RerunPreview } from './rerun-preview.js';
+import { requireNoWaitingAncestor } from './waiting-ancestor.js';
+
+const ALTERNATIVE_TO_RETRY = {
+  completed: 'fork it instead',
+  stuck: 'resume it instead',
+  blocked: 'deploy corrected code, or terminate it first',
+  running: 'use retryNow() or "pulsework workflows run-retries" for a step that waits for its next attempt',
+} as const;
+
+/** @throws WorkflowError ILLEGAL_STATE, or WORKFLOW_NOT_FOUND if the journal does not have `from` */
+export async function checkRerun(
+  host: ClientHost,
+  source: WorkflowSnapshot,
+  request: RerunRequest,
+  memo: ReadMemo = new ReadMemo(),
+): Promise<RerunPreview> {
+  const { name, id, status } = source.record;
+  const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
+  if (request.kind === 'retry') {
+    requireRetryable(source, request);
+    if (request.from === undefined) await requireNoWaitingAncestor(host, source.record, memo);
+  } else if (!hasEnded(status)) {
+    throw reject(`is ${status}, so it and its fork would both run the remaining steps; cancel or terminate it first`);
+  }
+  const preview = await previewRerun(host, source, request, memo);
+  const { standing } = preview;
+  const forks = findStandingForks(preview, request);
+  if (standing.length > 0 || forks.length > 0) {
+    throw reject(await describeRefusal(createFamilyReader(host, memo), source, request, { standing, forks }));
+  }
+  const isRestarted = request.kind === 'retry' && hasEnded(status);
+  const overlap = isRestarted ? await findForbiddenOverlap(host.records.quiet, source.record) : undefined;
+  if (overlap !== undefined) {
+    throw reject(
+      `cannot be retried while ${JSON.stringify(overlap.id)} is ${overlap.status}, because the "overlap" of their schedule allows one run at a time; wait for that run to end`,
+    );
+  }
+  return preview;
+}
+
+/** @throws WorkflowError ILLEGAL_STATE, which names the alternative */
+export function requireRetryable(run: Pick<WorkflowSnapshot, 'record' | 'journal'>, { from }: RerunChoice): void {
+  const { name, id, status } = run.record;
+  const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
+  if (hasEnded(status) && status !== 'completed') return;
+  if (canRetryStuckRun(run)) {
+    if (from === undefined) return;
+    throw reject(
+      'is stuck at a step that may have had its effect, and "from" would give that step a new idempotency key; retry it without "from"',
+    );
+  }
+  if (stuckStepsOf(run).some(({ kind }) => kind === 'unknown-effect')) {
+    throw reject(
+      'is stuck, and cannot go forward because it has begun to undo its steps; mark its step as failed or done',
+    );
+  }
+  if (stuckStepsOf(run).some(({ kind }) => kind === 'completed-child')) {
+    throw reject(`is stuck in its rollback at a completed child; ${COMPLETED_CHILD_REMEDY}`);
+  }
+  throw reject(
+    `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${ALTERNATIVE_TO_RETRY[status]}`,
+  );
+}
+
+/** Even a fork that has failed or was deleted may have left work. Any `from` accepts that. */
+function findStandingForks({ forks, hasUnreadableForks }: RerunPreview, request: RerunRequest): StandingWork[] {
+  if (request.from !== undefined) return [];
+  if (hasUnreadableForks) return [{ subject: 'its forks', state: 'cannot be read', at: Infinity }];
+  // An earlier call for the same fork may have stored only its link.
+  const others = forks.filter(({ id }) => id !== request.id);
+  return others.map(({ id, status }) => ({ subject: `fork ${JSON.stringify(id)}`, state: `is ${status}`, at: Infinity }));
+}

@@ -1,0 +1,36 @@
+// Reads which steps and children of a run a compensation or an operator has undone.
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { readCommandHistories, undoneBy } from './earlier-effects.js';
+import { inferUndoneSteps } from './released-turns.js';
+import type { RunTurns } from './run-turns.js';
+
+/** Each member holds command numbers. */
+export interface UndoneWork {
+  /** The work whose compensation has begun, with the journal index at which that finished, or Infinity. */
+  readonly undone: ReadonlyMap<number, number>;
+  /** The work whose compensation has begun and not finished. */
+  readonly halfUndone: ReadonlySet<number>;
+  /** The failed work of which an operator has said that it had no effect, or that the effect is undone. */
+  readonly settledByHand: ReadonlySet<number>;
+}
+
+export function readUndoneWork(journal: readonly JournalEntry[], { inherited, placeOf }: RunTurns): UndoneWork {
+  const histories = readCommandHistories(journal);
+  const undonePlaces = new Set(inherited.filter(({ isUndone }) => isUndone).map(({ key }) => key));
+  const undoneEarlier = histories.flatMap(({ command }) => (undonePlaces.has(placeOf(command)) ? command.at : []));
+  const undone = new Map([...inferUndoneSteps(journal), ...undoneEarlier].map((at) => [at, Infinity]));
+  const halfUndone = new Set<number>();
+  const settledByHand = new Set<number>();
+  const indexes = new Map(journal.map((entry, index) => [entry, index]));
+  for (const { command, lastEntry, lastAttempt } of histories) {
+    const isFinished = lastEntry.kind === 'completed';
+    const isByHand = isFinished && (lastEntry.isDoneByHand ?? lastEntry.isFailedByHand) === true;
+    if (isByHand && command.question?.kind === 'unknown-effect') settledByHand.add(command.question.about);
+    const at = undoneBy(command, lastEntry);
+    if (at === undefined || (!isFinished && lastAttempt === undefined)) continue;
+    undone.set(at, isFinished ? (indexes.get(lastEntry) ?? Infinity) : Infinity);
+    // The new run looks for the commit of a transactional compensation.
+    if (!isFinished && lastAttempt?.recordedUntilMs === undefined) halfUndone.add(at);
+  }
+  return { undone, halfUndone, settledByHand };
+}
