@@ -50,6 +50,10 @@ export const SCHEDULE: Readonly<Record<CampaignName, readonly [Entry, ...Entry[]
     { place: 'weekly', args: '--service charging --effects skip' },
     { place: 'weekly', args: '--service hiring --effects skip' },
   ],
+  'retried-programs': [
+    { place: 'weekly', args: '--runs 300' },
+    { place: 'share-0', args: '--runs 5000' },
+  ],
   'retry-rules': [{ place: 'weekly', args: '--runs 8' }],
   'saga-ledger': [
     { place: 'weekly', args: '--runs 20' },

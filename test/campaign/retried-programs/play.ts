@@ -1,6 +1,6 @@
 // Runs a program into its trouble, and repairs it with retries or forks. A refusal is answered with `keepFinished`,
 // without a look at its list.
-import { consoleLogger, hours, minutes } from 'pulsework';
+import { consoleLogger, hours, minutes, seconds } from 'pulsework';
 import { testWorkflow, type TestWorkflow } from 'pulsework/testing';
 import type { RetryWorkflowOptions, WorkflowRecord } from 'pulsework/workflow';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
@@ -12,7 +12,7 @@ import { definitionsOf, remoteHandlers, type OrderResult, type PartInput } from 
 
 const MAX_ROUNDS = 20;
 /** Longer than all attempts of a refund. */
-const SETTLE_MS = hours(3);
+const MAX_SETTLE_STEP_MS = hours(2);
 const logger = consoleLogger({ level: 'silent' });
 
 export type Verdict = 'needs no retry' | 'right' | 'right with keepFinished' | 'refused' | 'wrong';
@@ -63,7 +63,7 @@ class Incident {
   async play(): Promise<Outcome> {
     await this.#call('start', this.#test.workflows.start('order', { id: this.#id, input: null }));
     await this.#accompanyRun();
-    for (let round = 0; round < MAX_ROUNDS && (await this.#repair()); round++) await this.#test.advanceBy(SETTLE_MS);
+    for (let round = 0; round < MAX_ROUNDS && (await this.#repair()); round++) await this.#settle();
     const { violations } = this.#provider;
     const order = await this.#order();
     if (order.status === 'completed') this.#audit(order.result as OrderResult);
@@ -86,7 +86,14 @@ class Incident {
       elapsedMs = atMs;
       if (!hasEnded((await this.#order()).status)) await send();
     }
-    await this.#test.advanceBy(SETTLE_MS);
+    await this.#settle();
+  }
+
+  async #settle(): Promise<void> {
+    for (let stepMs = seconds(20); stepMs < MAX_SETTLE_STEP_MS; stepMs *= 3) {
+      await this.#test.advanceBy(stepMs);
+      if ((await this.#test.workflows.list({ status: 'running', limit: 1 })).length === 0) return;
+    }
   }
 
   async #signal(name: string): Promise<void> {
