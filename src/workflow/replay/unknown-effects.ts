@@ -38,8 +38,8 @@ export class UnknownEffects {
   }
 
   onStopped(command: StepCommand): void {
-    const { at, name, attempts, lastError: error = UNANSWERED_ERROR, context } = command;
-    if (attempts === 0 || this.#ends.has(at)) return;
+    const { at, name, attempts, lastError: error = UNANSWERED_ERROR, keptKey, context } = command;
+    if ((attempts === 0 && keptKey === undefined) || this.#ends.has(at)) return;
     const effect = { step: name, idempotencyKey: context.idempotencyKeyOf(at), wasCancelled: true } as const;
     this.#ends.set(at, { command, effect, error, commandCount: this.#host.commands.length, isStopped: true });
   }
@@ -89,7 +89,11 @@ function isOpen(end: UnknownEnd): boolean {
   return !isDecidedByOptions(end) && !(isStep(end.command) && end.command.hasResult);
 }
 
-/** A cancellation or another branch's failure undoes the run whatever the step did. A timeout does so for lack of its answer. */
+/**
+ * A cancellation or another branch's failure undoes the run whatever the step did. A timeout does so for lack of its
+ * answer. A question that an earlier run has asked stays open.
+ */
 function needsAnswer(end: UnknownEnd): boolean {
-  return isOpen(end) && (end.effect.wasCancelled !== true || end.command.isStoppedByTimeout);
+  const { isStoppedByTimeout, keptKey } = end.command;
+  return isOpen(end) && (end.effect.wasCancelled !== true || isStoppedByTimeout || keptKey?.wasAsked === true);
 }
