@@ -59,6 +59,7 @@ interface Rerun extends Target {
   /** @default 'retry' */
   readonly action?: 'retry' | 'fork';
   readonly from?: string | number | undefined;
+  readonly keepFinished?: boolean;
   readonly withSignals?: boolean;
 }
 
@@ -66,7 +67,6 @@ interface RerunPreview {
   readonly restart?: string;
   readonly warning?: string;
   readonly newKeys?: string;
-  readonly saferStarts: readonly { readonly at: number; readonly step: string }[];
 }
 
 export function useRerunPreview(rerun: Rerun | undefined): Poll<RerunPreview> {
@@ -83,7 +83,7 @@ export function RepeatWarning(rerun: Rerun): VNode {
 }
 
 /** The choice of a fork's signals, and the preview that follows from it. */
-export function ForkSignals({ name, id, from }: Rerun): VNode {
+export function ForkSignals({ name, id, from, keepFinished = false }: Rerun): VNode {
   const [withSignals, setWithSignals] = useState(false);
   return (
     <>
@@ -98,20 +98,61 @@ export function ForkSignals({ name, id, from }: Rerun): VNode {
           Deliver the signals that this workflow received after that step
         </label>
       )}
-      <RepeatWarning action="fork" name={name} id={id} from={from} withSignals={withSignals} />
+      <RepeatWarning action="fork" name={name} id={id} from={from} keepFinished={keepFinished} withSignals={withSignals} />
     </>
   );
 }
 
-/** The field for the first step of a fork, with the work that this choice repeats. */
-export function ForkPoint({ name, id }: Target): VNode {
-  const [from, setFrom] = useState('');
+export interface Choice {
+  readonly from: string;
+  readonly keepFinished: boolean;
+}
+
+export const NO_CHOICE: Choice = { from: '', keepFinished: false };
+
+/** The two answers to a refusal. Each disables the other. */
+export function ChoiceFields({
+  choice: { from, keepFinished },
+  onChange,
+  hasFrom = true,
+}: {
+  readonly choice: Choice;
+  readonly onChange: (choice: Choice) => void;
+  readonly hasFrom?: boolean;
+}): VNode {
   return (
     <>
-      <Field label="First step to run again" hint="Optional. The name or number of a step.">
-        <input name="from" autocomplete="off" onInput={(event) => setFrom(event.currentTarget.value)} />
-      </Field>
-      <ForkSignals name={name} id={id} from={from} />
+      {hasFrom && (
+        <Field label="First step to run again" hint="Optional. The name or number of a step.">
+          <input
+            name="from"
+            autocomplete="off"
+            disabled={keepFinished}
+            onInput={(event) => onChange({ keepFinished, from: event.currentTarget.value })}
+          />
+        </Field>
+      )}
+      <label>
+        <input
+          type="checkbox"
+          name="keepFinished"
+          checked={keepFinished}
+          disabled={from !== ''}
+          onChange={(event) => onChange({ from, keepFinished: event.currentTarget.checked })}
+        />{' '}
+        Keep the finished work, which is still valid and has undone nothing
+      </label>
+    </>
+  );
+}
+
+/** The choices of a fork, with the work that they repeat. */
+export function ForkPoint({ name, id }: Target): VNode {
+  const [choice, setChoice] = useState(NO_CHOICE);
+  return (
+    <>
+      <ChoiceFields choice={choice} onChange={setChoice} />
+      <ForkSignals name={name} id={id} {...choice} />
     </>
   );
 }

@@ -1,13 +1,12 @@
-// Retries or resumes a workflow. The dialog shows the harm first, and offers the first steps that avoid it.
+// Retries or resumes a workflow. The dialog shows a refusal first, and offers its two answers.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Dialog, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
-import { Field } from '../frame/layout.js';
 import { useSession } from '../frame/session.js';
 import { ParentWarning } from './labels.js';
-import { PreviewNotice, useRerunPreview } from './repair-controls.js';
+import { ChoiceFields, NO_CHOICE, PreviewNotice, useRerunPreview } from './repair-controls.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -27,14 +26,14 @@ function describeEffect({ status }: WorkflowView, label: DialogProps['label']): 
   if (label === 'Resume') return 'The failed step or compensation runs again, and the workflow continues.';
   return status === 'stuck'
     ? 'Nothing is undone. The failed step runs again with the same idempotency key. The new run replaces this timeline.'
-    : 'Failed and compensated steps run again, with new idempotency keys. The new run replaces this timeline.';
+    : 'Failed and compensated steps run again. A step that may have had its effect keeps its idempotency key, which the provider may have forgotten. The new run replaces this timeline.';
 }
 
 export function RetryAction({ workflow }: Props): VNode | null {
   const label = labelOf(workflow);
   if (useSession().readOnly || label === undefined) return null;
   // The key closes an open dialog whose meaning has changed.
-  return <RetryButton key={`${label} ${workflow.status}`} workflow={workflow} label={label} />;
+  return <RetryButton key={`${label} ${workflow.status} ${workflow.run}`} workflow={workflow} label={label} />;
 }
 
 function RetryButton({ workflow, label }: DialogProps): VNode {
@@ -50,43 +49,26 @@ function RetryButton({ workflow, label }: DialogProps): VNode {
 }
 
 function RetryDialog({ workflow, label, onClose }: DialogProps & { readonly onClose: () => void }): VNode {
-  const { name, id, status, createdMs, parent } = workflow;
-  const [from, setFrom] = useState('');
-  const plain = useRerunPreview({ name, id });
-  const chosen = useRerunPreview(from === '' ? undefined : { name, id, from });
-  const preview = from === '' ? plain : chosen;
-  const starts = plain.data?.saferStarts ?? [];
-  const retry = async (): Promise<void> => {
-    await post(label === 'Resume' ? 'workflows/resume' : 'workflows/retry', { name, id, status, createdMs, from });
+  const { name, id, status, createdMs, run, parent } = workflow;
+  const [choice, setChoice] = useState(NO_CHOICE);
+  const isRetry = label === 'Retry';
+  const preview = useRerunPreview(isRetry ? { name, id, ...choice } : undefined);
+  const confirm = async (): Promise<void> => {
+    const target = { name, id, status, createdMs, run };
+    await (isRetry ? post('workflows/retry', { ...target, ...choice }) : post('workflows/resume', target));
     toast(`${label} requested`);
   };
   return (
     <Dialog
       title={`${label} ${id}?`}
-      confirmLabel={from === '' && plain.data?.warning !== undefined ? `${label} anyway` : label}
-      disabled={preview.data === undefined && preview.error === undefined}
-      onConfirm={retry}
+      confirmLabel={choice.from === '' && preview.data?.warning !== undefined ? `${label} anyway` : label}
+      disabled={isRetry && preview.data === undefined && preview.error === undefined}
+      onConfirm={confirm}
       onClose={onClose}
     >
       <PreviewNotice preview={preview} />
-      {starts.length > 0 && (
-        <Field label="Retry from" hint="Choose the step that was undone. Every later step runs again too.">
-          <select value={from} onChange={(event) => setFrom(event.currentTarget.value)}>
-            <option value="">where the workflow stopped</option>
-            {starts.map(({ at, step }) => (
-              <option key={at} value={at}>
-                {step}
-              </option>
-            ))}
-          </select>
-        </Field>
-      )}
-      <p>
-        {describeEffect(workflow, label)}
-        {status === 'terminated' &&
-          from === '' &&
-          ' A step that the termination interrupted keeps its key. The provider may have forgotten that key.'}
-      </p>
+      <p>{describeEffect(workflow, label)}</p>
+      {isRetry && <ChoiceFields choice={choice} onChange={setChoice} hasFrom={status !== 'stuck'} />}
       {status !== 'stuck' && <ParentWarning parent={parent} />}
     </Dialog>
   );

@@ -34,7 +34,7 @@ export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
   const query = { name: workflow.name, id: workflow.id, run, index, endMs };
   const poll = usePoll<SpanView>('workflows/span', query, endMs === undefined ? 3_000 : Infinity);
   const heartbeatMs = poll.data?.heartbeatMs;
-  const RunAgain = workflow.canRetry && workflow.status !== 'stuck' ? RetryFrom : ForkFrom;
+  const RunAgain = workflow.canRetry ? RetryFrom : ForkFrom;
   const hide = (
     <button type="button" class="link" onClick={onClose}>
       Hide
@@ -52,7 +52,7 @@ export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
           ['Heartbeat', heartbeatMs && <Time ms={heartbeatMs} />],
         ]}
       />
-      {STARTING_POINTS.includes(kind) && row.at !== undefined && <RunAgain workflow={workflow} row={row} />}
+      {STARTING_POINTS.includes(kind) && row.at !== undefined && workflow.endedMs !== undefined && <RunAgain workflow={workflow} row={row} />}
       <Loaded poll={poll}>
         {(span) => <Outcome span={span} resultLabel={kind === 'signal' ? 'Payload' : 'Result'} />}
       </Loaded>
@@ -107,7 +107,7 @@ function RetryFrom({
   );
 }
 
-/** A completed or unfinished workflow cannot be retried, so it runs again as a fork. */
+/** A completed workflow cannot be retried, so it runs again as a fork. */
 function ForkFrom({ workflow: { name, id, createdMs }, row }: Pick<Props, 'workflow' | 'row'>): VNode {
   const fork = async (form: FormData): Promise<void> => {
     const fields = Object.fromEntries(form) as Record<'forkId', string>;

@@ -212,13 +212,15 @@ function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: P
     );
   return (
     <>
-      <Action label="Fork" confirm={{ title: `Fork ${id}` }} run={fork} done="Fork started">
-        <p>A copy starts with the results that this workflow has recorded. This workflow does not change.</p>
-        <Field label="New id">
-          <input name="forkId" required autocomplete="off" />
-        </Field>
-        <ForkPoint name={name} id={id} />
-      </Action>
+      {endedMs !== undefined && (
+        <Action label="Fork" confirm={{ title: `Fork ${id}` }} run={fork} done="Fork started">
+          <p>A copy starts with the results that this workflow has recorded. This workflow does not change.</p>
+          <Field label="New id">
+            <input name="forkId" required autocomplete="off" />
+          </Field>
+          <ForkPoint name={name} id={id} />
+        </Action>
+      )}
       <button type="button" onClick={exportHistory}>
         Export
       </button>

@@ -23,6 +23,7 @@ import {
 } from './cancel-warning.js';
 import { openWorkflowOperations } from './client.js';
 import { pausedTypeNotes } from './pause-commands.js';
+import { addRerunOptions, choiceOf, type RerunFlags } from './retry-review.js';
 
 const MISSED_FORKS_NOTE =
   'There are too many later workflows to find every unrecorded fork. A retry repeats the work of a fork.';
@@ -32,7 +33,7 @@ const NOTE_BY_RESUME_OBSTACLE = {
   'crashes-workers': 'it crashes its workers. Deploy corrected code, and pass --include-crashing.',
 };
 
-interface Flags extends BulkFlags {
+interface Flags extends BulkFlags, RerunFlags {
   readonly includeCrashing?: boolean;
   readonly force?: boolean;
 }
@@ -75,6 +76,7 @@ export function addBulkCommands(group: Command, cli: Cli): void {
     });
     addBulkOptions(command, cli, action === 'resume' ? RESUMABLE_STATUSES : WORKFLOW_STATUSES);
     if (action === 'resume') command.option('--include-crashing', 'also try the workflows that crash their workers');
+    if (action === 'retry') addRerunOptions(command);
     if (action === 'cancel') command.option('--force', FORCE_HELP);
     command.action((name: string, flags: Flags) => runBulkAction(cli, action, name, flags));
   }
@@ -84,9 +86,9 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
   const finder = createStepsAtRiskFinder(operations, flags);
-  const filter = { ...filterOf(name, flags), includesCrashing: flags.includeCrashing, force: flags.force };
+  const filter = { ...filterOf(name, flags), includesCrashing: flags.includeCrashing, force: flags.force, choice: choiceOf(flags) };
   const selection = await selectWorkflows(operations, action, filter, MAX_SELECTED_WORKFLOWS, finder);
-  const { workflows, hasMore, mayMissForks, leftOutCancelled, leftOut } = selection;
+  const { workflows, hasMore, refused, mayMissForks, leftOutCancelled, leftOut } = selection;
   // A selected parent also lists the steps of its selected children.
   const allSteps = workflows.flatMap((workflow) => workflow.stepsAtRisk ?? []);
   const stepsAtRisk = [...new Map(allSteps.map((step) => [step.idempotencyKey, step])).values()];
@@ -94,6 +96,7 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
     // The notes name the compensated work, and scripts compare the rows of the JSON.
     workflows: workflows.map(({ compensated: _compensated, run: _run, ...row }) => row),
     hasMore,
+    skipped: refused,
     fields: { leftOutCancelled, leftOut, ...(stepsAtRisk.length > 0 && { stepsAtRisk }) },
     notes: [
       ...notesOn(selection),
@@ -120,5 +123,5 @@ function* notesOn({ workflows, leftOutCancelled = [], leftOut = [] }: WorkflowSe
   for (const { id } of leftOutCancelled) yield `Left out ${id}: it was cancelled. Only --id selects it.`;
   for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_RESUME_OBSTACLE[reason]}`;
   const restart = describeRestart(workflows.map(({ compensated }) => compensated));
-  if (restart !== undefined) yield `${restart} To continue only stuck workflows, use "pulsework workflows resume-all".`;
+  if (restart !== undefined) yield restart;
 }

@@ -1,10 +1,30 @@
 // Shows the harm of a retry or fork before it begins.
+import { Option, type Command } from 'commander';
 import { redactText } from '../../core/outcome/redaction.js';
 import { describeRerun, describeRestart, type RerunWarning } from '../../operations/workflows/rerun-warnings.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
-import type { RerunRequest } from '../../workflow/rerun/rerun-request.js';
+import { WorkflowError } from '../../workflow/define/workflow-errors.js';
+import type { RerunChoice, RerunRequest } from '../../workflow/rerun/rerun-request.js';
+import { parseStep } from '../arguments.js';
 import type { Cli } from '../cli.js';
+
+/** Adds the two answers to a refusal. */
+export function addRerunOptions(command: Command): Command {
+  const keep = new Option('--keep-finished', 'keep the finished work that follows a compensated step or the failure');
+  return command
+    .option('--from <step>', 'the name or number of the first step to run again, even if it has finished')
+    .addOption(keep.conflicts('from'));
+}
+
+export interface RerunFlags {
+  readonly from?: string;
+  readonly keepFinished?: boolean;
+}
+
+export function choiceOf({ from, keepFinished }: RerunFlags): RerunChoice {
+  return { ...(from !== undefined && { from: parseStep(from) }), ...(keepFinished === true && { keepFinished }) };
+}
 
 interface RedactedWarning extends Omit<RerunWarning, 'compensated'> {
   /** Names the compensated work that a retry repeats. */
@@ -23,7 +43,11 @@ export async function readRerunWarning(
     client,
     record,
     request,
-  );
+  ).catch((error: unknown) => {
+    // A refusal names steps, as the warnings do.
+    if (error instanceof WorkflowError) error.message = redactText(error.message, redact);
+    throw error;
+  });
   const restart = describeRestart([compensated]);
   return {
     restart: restart && redactText(restart, redact),

@@ -11,6 +11,7 @@ import { withoutChildrenOfTargets } from '../../operations/workflows/bulk-select
 import { markWorkflows } from '../../operations/workflows/bulk-marks.js';
 import { MARKS, type MarkRequest } from '../../operations/workflows/marks.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import type { RerunChoice } from '../../workflow/rerun/rerun-request.js';
 import { isStringMap } from '../../workflow/events/event-message.js';
 import { createParameterReaders } from '../http/parameters.js';
 import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
@@ -33,7 +34,7 @@ const ACTION_PARSER_BY_KIND: Readonly<Record<WorkflowAction['kind'], (request: R
     request.addLogFields({ signal });
     return { kind: 'signal', signal, eventId, payload: parseJsonValue(request, 'payload') };
   },
-  retry: (request) => ({ kind: 'retry', from: parseStep(request, 'from') }),
+  retry: (request) => ({ kind: 'retry', ...parseRerunChoice(request) }),
   fork: (request) => {
     const id = request.text('forkId');
     request.addLogFields({ forkId: id });
@@ -126,8 +127,17 @@ function isChecked({ params }: RouteRequest, name: string): boolean {
   return params[name] === true || params[name] === 'true' || params[name] === 'on';
 }
 
-export function parseForkPoint(request: RouteRequest): { from: string | number | undefined; withSignals: boolean } {
-  return { from: parseStep(request, 'from'), withSignals: isChecked(request, 'withSignals') };
+export function parseRerunChoice(request: RouteRequest): RerunChoice {
+  const from = parseStep(request, 'from');
+  const keepFinished = isChecked(request, 'keepFinished');
+  if (!keepFinished) return from === undefined ? {} : { from };
+  if (from !== undefined) throw new HttpError(400, '"keepFinished" cannot be combined with "from"');
+  request.addLogFields({ keepFinished });
+  return { keepFinished };
+}
+
+export function parseForkPoint(request: RouteRequest): RerunChoice & { readonly withSignals: boolean } {
+  return { ...parseRerunChoice(request), withSignals: isChecked(request, 'withSignals') };
 }
 
 export function parseStepChoice(request: RouteRequest): MarkRequest['step'] {

@@ -9,10 +9,13 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { ReadMemo } from '../../workflow/client/read-memo.js';
+import { describeFork } from '../../workflow/client/rerun-preview.js';
+import { wrongStateError } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isBlockedForCrashes } from '../../workflow/records/crash-counts.js';
+import type { RerunChoice } from '../../workflow/rerun/rerun-request.js';
 import { canRetry, checkActionApplies, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
-import { RESUMABLE_STATUSES, skipReasonOf, type AcceptedRisks, type BulkAction } from './bulk-actions.js';
+import { RESUMABLE_STATUSES, skipReasonOf, type AcceptedRisks, type BulkAction, type BulkResult } from './bulk-actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 import {
   describeCancelledChildren,
@@ -58,6 +61,8 @@ export interface SelectionFilter extends BulkFilter {
   readonly includesCrashing?: boolean | undefined;
   /** Selects for a forced cancellation, which also applies to a workflow that has an unread one. @default false */
   readonly force?: boolean | undefined;
+  /** Selects for a retry with these options. @default a plain retry */
+  readonly choice?: RerunChoice | undefined;
 }
 
 export interface UnresumedWorkflow extends WorkflowKey {
@@ -86,6 +91,8 @@ export interface WorkflowSelection {
   readonly workflows: readonly SelectedWorkflow[];
   /** Whether more than `MAX_SELECTED_WORKFLOWS` workflows match. */
   readonly hasMore: boolean;
+  /** The matches whose retry is refused, each with the redacted refusal. Absent if there are none. */
+  readonly refused?: BulkResult['skipped'] | undefined;
   /** Set if there are too many later workflows to find every fork of the selected ones. */
   readonly mayMissForks?: true | undefined;
   /** The workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
@@ -109,8 +116,14 @@ export async function selectWorkflows(
   const hasMore = found.size > limit;
   // A workflow that has had the request may match again, for example because its retry has failed too.
   if (hasMore) {
+    const requestMsOf = async (record: WorkflowRecord): Promise<number> => {
+      // A refused retry goes to the end of the line, or a repeated command would never reach the others.
+      const request = { ...filter.choice, kind: 'retry' } as const;
+      if (action === 'retry') await operations.clientFor(record.name).checkRerun(record.name, record.id, request, memo);
+      return latestRequestMsOf(operations, action, record, memo);
+    };
     ({ found, cancelled, unresumed } = await findCandidates(operations, action, { ...filter, limit }, (record) =>
-      latestRequestMsOf(operations, action, record, memo).catch((error: unknown) => {
+      requestMsOf(record).catch((error: unknown) => {
         // This rethrows an error that is no reason to skip the workflow.
         skipReasonOf(record, error);
         return Infinity;
@@ -129,10 +142,19 @@ export async function selectWorkflows(
   const maxRecords = MAX_RECORDS_IN_FORK_SEARCH[filter.id === undefined ? 'byFilter' : 'byId'];
   const { forks, isComplete } = await findForks(operations, selected, maxRecords);
   const workflows: SelectedWorkflow[] = [];
-  for (const workflow of selected) workflows.push(await withRepeats(operations, workflow, forks, memo));
+  const refused: BulkResult['skipped'][number][] = [];
+  for (const workflow of selected) {
+    const { name, id } = workflow;
+    try {
+      workflows.push(await withRepeats(operations, { ...workflow, ...filter.choice }, forks, memo));
+    } catch (error) {
+      refused.push({ name, id, reason: redactText(skipReasonOf(workflow, error), operations.redactRuleFor(name)) });
+    }
+  }
   return {
     workflows,
     hasMore,
+    ...(refused.length > 0 && { refused }),
     ...(!isComplete && { mayMissForks: true }),
     ...(cancelled.length > 0 && { leftOutCancelled: cancelled }),
   };
@@ -142,7 +164,7 @@ export async function selectWorkflows(
 async function findCandidates(
   operations: WorkflowOperations,
   action: BulkAction,
-  { limit, includesCrashing, force = false, ...filter }: SelectionFilter & { readonly limit: number },
+  { limit, includesCrashing, force = false, choice: _choice, ...filter }: SelectionFilter & { readonly limit: number },
   requestMsOf: (record: WorkflowRecord) => Promise<number>,
 ): Promise<Candidates> {
   const found = new Map<string, Candidate>();
@@ -242,17 +264,23 @@ async function withStepsAtRisk(
   return workflows;
 }
 
+/** @throws WorkflowError ILLEGAL_STATE or WORKFLOW_NOT_FOUND if the retry is refused */
 async function withRepeats(
   operations: WorkflowOperations,
   workflow: SelectedWorkflow,
   forks: ForkSearch['forks'],
   memo: ReadMemo,
 ): Promise<SelectedWorkflow> {
-  const fork = forks.get(workflowKeyString(workflow));
-  const ignore = (error: unknown): undefined => void skipReasonOf(workflow, error);
-  const client = operations.clientFor(workflow.name);
-  const warning = await describeRerun(client, workflow, { kind: 'retry' }, fork, memo).catch(ignore);
-  const cancellation = await describeCancelledChildren(operations, workflow, undefined, memo);
+  const { name, id, from, keepFinished } = workflow;
+  const request = { kind: 'retry', from, keepFinished } as const;
+  // The action reports a workflow that cannot be read.
+  const warning = await describeRerun(operations.clientFor(name), workflow, request, memo).catch(ignoreDamagedOrUnreadable);
+  const unrecorded = from === undefined ? forks.get(workflowKeyString(workflow)) : undefined;
+  if (unrecorded !== undefined) {
+    const remedy = 'To do that work a second time, set "from" (--from)';
+    throw wrongStateError({ name, id }, `has work that may still stand: ${describeFork(unrecorded)}. ${remedy}`);
+  }
+  const cancellation = await describeCancelledChildren(operations, workflow, from, memo);
   const compensated = warning?.compensated?.map((step) => redactText(step, operations.redactRuleFor(workflow.name)));
   return {
     ...workflow,
