@@ -70,7 +70,9 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
     postRoute(`workflows/${action}-all`, `${action} workflows`, async (request) => {
       const targets = parseTargets(request, parseTarget);
       return logBulkChange(request, targets, async (onProgress) => {
-        const changed = action === 'retry' ? await withoutChildrenOfTargets(operations, targets) : targets;
+        if (action !== 'retry') return performBulkAction(operations, action, targets, onProgress);
+        const choice = parseRerunChoice(request);
+        const changed = (await withoutChildrenOfTargets(operations, targets)).map((each) => ({ ...each, ...choice }));
         return performBulkAction(operations, action, changed, onProgress);
       });
     }),

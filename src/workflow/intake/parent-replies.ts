@@ -19,7 +19,7 @@ export function parentCommandOf(event: EventMessage): ParentCommand | undefined 
 export function replyToParent(
   { parent: { name, id, run, at }, parentSeed: seed }: ParentCommand,
   subject: string,
-  end: Pick<ChildResult, 'value' | 'error' | 'startId'>,
+  end: Pick<ChildResult, 'value' | 'error' | 'startId'> & LeftWork,
 ): IntakeResult {
   const payload: ChildResult = { run, at, seed, isReply: true, ...end };
   const eventId = `/reply/${subject}/${run}/${at}@${seed}`;

@@ -171,7 +171,6 @@ export async function buildOutboxRow(
       ...sagaFieldsOf(execution, command, parent),
       ...(version === undefined && { oldestVersion: child.version ?? 1 }),
       ...retryFieldsOf(execution, child),
-      ...(child.earlier && execution.resultsFromEarlierRun?.isAlone?.(command) === true && { keepsSleep: true }),
       idReuse: local?.idReuse,
       pulseworkCorrection: execution.mistakes.correctionCountOf(at),
       ...(child.awaits && { detached: true }),
