@@ -26,7 +26,7 @@ export interface BulkJob<Workflow> {
   readonly workflows: readonly Workflow[];
   readonly hasMore: boolean;
   /** The workflows that the selection had to skip. */
-  readonly skipped?: BulkResult['skipped'];
+  readonly skipped?: BulkResult['skipped'] | undefined;
   /** More fields for `--json`, in the preview and the result. */
   readonly fields?: object;
   /** Printed on standard error, below the table. */

@@ -4,7 +4,8 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { findFamilyWork, summarizeChild, type FamilyReader } from '../rerun/family-work.js';
 import { listStandingWork } from '../rerun/standing-work.js';
-import type { IntakeDependencies, IntakeResult } from './intake-dependencies.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
+import type { IntakeResult } from './intake-result.js';
 import { replyToParent, type ParentCommand } from './parent-replies.js';
 
 /** @returns the reply that fails the parent's command, or undefined if the child can continue */

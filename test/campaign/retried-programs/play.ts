@@ -1,7 +1,7 @@
 // Runs a program into its trouble, and repairs it with retries or forks. A refusal is answered with `keepFinished`,
 // without a look at its list.
 import { consoleLogger, hours, minutes, seconds } from 'pulsework';
-import { testWorkflow, type TestWorkflow } from 'pulsework/testing';
+import { testWorkflow } from 'pulsework/testing';
 import type { RetryWorkflowOptions, WorkflowRecord } from 'pulsework/workflow';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
 import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
@@ -14,6 +14,8 @@ const MAX_ROUNDS = 20;
 /** Longer than all attempts of a refund. */
 const MAX_SETTLE_STEP_MS = hours(2);
 const logger = consoleLogger({ level: 'silent' });
+
+type TestWorkflow = Awaited<ReturnType<typeof testWorkflow>>;
 
 export type Verdict = 'needs no retry' | 'right' | 'right with keepFinished' | 'refused' | 'wrong';
 

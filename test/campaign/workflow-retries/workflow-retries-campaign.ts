@@ -1,5 +1,5 @@
 // `workflow-retries`: a client drives a generated workflow to completion while its steps fail and its workers crash.
-import { deepStrictEqual } from 'node:assert';
+import { deepStrictEqual, ok } from 'node:assert';
 import { Runtime, consoleLogger, days, hours, minutes, poison, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
@@ -10,6 +10,7 @@ import {
   memoryWorkflowStore,
   workflowContract,
   type ExtendedFlow,
+  type ExtendedHandle,
 } from 'pulsework/workflow';
 import { z } from 'zod';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
@@ -20,6 +21,8 @@ import { Worker, type WorkerPlace } from '../workflow-crashes/worker.js';
 const logger = consoleLogger({ level: 'silent' });
 const updates = { add: { input: z.number(), result: z.number() } };
 const contract = workflowContract({ name: 'main', version: 1, input: z.number(), updates });
+
+type Handle = ExtendedHandle<typeof contract>;
 
 interface Task {
   readonly label: string;
@@ -60,7 +63,8 @@ export async function runRetries(
       applied: new Set(),
     })),
   );
-  const definitions = [definitionOf(lanes)];
+  const sharesNames = seed % 2 === 0;
+  const definitions = [definitionOf(lanes, sharesNames)];
   let faults = 4;
   new Worker({
     ...place,
@@ -77,7 +81,7 @@ export async function runRetries(
   const state = { isDone: false };
   const driven = Runtime.start({ transport: embedded({ broker: place.broker }), handlers: [], logger, random })
     .then((runtime) => WorkflowClient.connect({ runtime, store: place.store, contracts: [contract] }))
-    .then((client) => drive(client, lanes, random))
+    .then((client) => drive(client, lanes, sharesNames, random))
     .then(
       () => [],
       (error: unknown) => [String(error)],
@@ -87,14 +91,14 @@ export async function runRetries(
   return driven;
 }
 
-/** All steps have the same name, so a result that reaches the wrong branch shows in the workflow's result. */
-function definitionOf(lanes: readonly Task[][]) {
+/** If all steps have the same name, a result that reaches the wrong branch shows in the workflow's result. */
+function definitionOf(lanes: readonly Task[][], sharesNames: boolean) {
   const runLane = async (flow: ExtendedFlow, tasks: readonly Task[]): Promise<string[]> => {
     const labels: string[] = [];
     for (const task of tasks) {
       const compensate = task.isUndoable ? ({ key }: { key: string }) => task.applied.delete(key) : undefined;
       labels.push(
-        (await flow.step('task', ({ idempotencyKey }) => perform(task, idempotencyKey), { compensate })).label,
+        (await flow.step(sharesNames ? 'task' : task.label, ({ idempotencyKey }) => perform(task, idempotencyKey), { compensate })).label,
       );
     }
     return labels;
@@ -121,16 +125,31 @@ function perform({ label, keys, failsAt, applied }: Task, key: string) {
   return { label, key };
 }
 
-async function drive(client: WorkflowClient, lanes: readonly Task[][], random: () => number): Promise<void> {
+/** A fork is also refused if a crash has left a step in doubt. @returns undefined if the retry is refused too */
+async function rerun(failed: Handle, triesFork: boolean): Promise<Handle | undefined> {
+  const options = { keepFinished: true };
+  const fork = triesFork ? await failed.fork({ ...options, id: `${failed.id}+` }).catch(ignoreRefusal) : undefined;
+  if (fork === undefined) return failed.retry(options).then(() => failed, ignoreRefusal);
+  await failed.delete();
+  return fork;
+}
+
+function ignoreRefusal(error: unknown): undefined {
+  if (!String(error).includes('has work that may still stand')) throw error;
+}
+
+async function drive(client: WorkflowClient, lanes: readonly Task[][], sharesNames: boolean, random: () => number): Promise<void> {
   const patient = { timeoutMs: hours(1) };
   let handle = await client.signalWithStart(contract, { id: 'A', input: 0, signal: 'go', payload: 7 });
   deepStrictEqual([await handle.update('add', 1, patient), await handle.update('add', 2, patient)], [1, 3]);
   for (let left = lanes.flat().length; left > 0; left--) {
     if (await handle.result(patient).catch(() => false)) break;
-    const failed = handle;
-    if (random() < 0.7) await failed.retry();
-    else handle = await failed.fork({ id: `${failed.id}+` });
-    if (handle !== failed) await failed.delete();
+    const next = await rerun(handle, random() >= 0.7);
+    if (next === undefined) {
+      ok(sharesNames, 'keepFinished was refused, although each step has its own name');
+      return deepStrictEqual(lanes.flat().filter(({ applied }) => applied.size > 1), []);
+    }
+    handle = next;
   }
   const labels = lanes.map((tasks) => tasks.map(({ label }) => label));
   deepStrictEqual(await handle.result(patient), { total: 3, go: 7, labels });

@@ -1,4 +1,4 @@
-// A termination leaves children running, and a fork starts its own. The operator must learn that before forking.
+// A termination leaves children running, and a fork starts its own. It is refused until their work is undone.
 import { hours, minutes } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
@@ -35,13 +35,13 @@ async function stopHalfway(stop: 'cancel' | 'terminate') {
   return { fleet, warningAfter };
 }
 
-test('the preview of a fork names a child that has outlived its terminated parent', async () => {
+test('a fork is refused for a child that has outlived its terminated parent', async () => {
   const { warningAfter } = await stopHalfway('terminate');
-  expect(await warningAfter(minutes(1))).toContain('(1): "pay" "bob" is running.');
-  expect(await warningAfter(hours(1))).toContain('(1): "pay" "bob" is completed.');
+  await expect(warningAfter(minutes(1))).rejects.toThrow('child "pay" "bob" is running');
+  await expect(warningAfter(hours(1))).rejects.toThrow('step "transfer" of child "pay" "bob" has finished');
 });
 
-test('a retry keeps the work of that child, as the preview advises', async () => {
+test('a retry keeps the work of that child', async () => {
   const { fleet, warningAfter } = await stopHalfway('terminate');
   expect(await warningAfter(hours(1), 'retry')).toBeUndefined();
   await fleet.workflows.retry(payrun, 'may');
@@ -60,16 +60,9 @@ test('the preview of a fork leaves out the children of a cancelled parent', asyn
   expect(await warningAfter(minutes(1))).toBeUndefined();
 });
 
-test.each([
-  ['terminate', 0, 1],
-  ['terminate', minutes(1), 1],
-  ['cancel', minutes(1), 0],
-] as const)('fork() after %s() and %d ms logs %d warnings of repeated children', async (stop, waitMs, count) => {
-  const { fleet } = await stopHalfway(stop);
+test.each([0, minutes(1)])('fork() is refused %d ms after terminate()', async (waitMs) => {
+  const { fleet } = await stopHalfway('terminate');
   if (waitMs > 0) await fleet.advanceBy(waitMs);
-  await fleet.workflows.fork(payrun, 'may', { id: 'copy' });
-  const warning = { level: 'warn', fields: { id: 'copy', original: 'may', children: ['"pay" "bob" is running'] } };
-  expect(fleet.logs.filter(({ message }) => message.includes('repeats the work of children'))).toMatchObject(
-    Array.from({ length: count }, () => warning),
-  );
+  await expect(fleet.workflows.fork(payrun, 'may', { id: 'copy' })).rejects.toThrow('child "pay" "bob" is running');
+  expect(await fleet.workflows.describe(payrun, 'copy')).toBeUndefined();
 });

@@ -51,20 +51,20 @@ async function failAndRetry(broken: readonly number[], lane: (job: Job, index: n
   );
   await fleet.workflows.start('job', { id: 'a', input: null });
   await fleet.advanceBy(30_000);
-  const preview = await fleet.workflows.previewRetry('job', 'a');
+  await expect(fleet.workflows.retry('job', 'a', { keepFinished: true })).rejects.toThrow('step "print" has finished');
   isFixed = true;
   printed.length = 0;
-  await fleet.workflows.retry('job', 'a');
+  await fleet.workflows.retry('job', 'a', { from: 'print' });
   await fleet.advanceBy(minutes(1));
-  return { preview, printed, results: (await fleet.workflows.describe('job', 'a'))?.result as number[] };
+  return { printed, results: (await fleet.workflows.describe('job', 'a'))?.result as number[] };
 }
 
-it('a retry keeps the finished steps of a loop that has its own items', async () => {
+it('only "from" retries loops that share a step name, although each has its own items', async () => {
   const retried = await failAndRetry([0], async ({ print }, index) => {
     for (const item of index === 0 ? ITEMS.slice(0, 2) : ITEMS.slice(2)) await print(item);
   });
 
-  expect(retried).toEqual({ preview: ['step "print"'], printed: [0, 1], results: ITEMS });
+  expect([retried.printed.toSorted((a, b) => a - b), retried.results]).toEqual([ITEMS, ITEMS]);
 });
 
 it.each<[string, number[], (job: Job, ownFailures: number, elapsedMs: number) => boolean]>([

@@ -3,8 +3,6 @@ import { minutes, poison, seconds } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { requireWorkflowRecord } from '../../../src/operations/workflows/actions.js';
-import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
 import { createRepairShop } from '../../support/workflow/repair-shop.js';
 import { running, startFleet } from '../support/story.js';
 
@@ -32,46 +30,36 @@ async function retryRender(end: 'failure' | 'cancellation' | 'later failure', fr
   await fleet.advanceBy(minutes(1));
   if (end === 'cancellation') await handle.cancel();
   await fleet.advanceBy(minutes(2));
-  const record = await requireWorkflowRecord(handle);
-  const { text: preview } = await fleet.run(describeRerun(fleet.workflows, record, { kind: 'retry', from }));
   isFixed = true;
   await handle.retry({ from });
   await handle.result();
-  return { effects, preview, warnings: fleet.logs.filter(({ message }) => message.includes('may have undone')) };
+  return effects;
 }
 
-test.each(['failure', 'cancellation'] as const)('a retry warns of the cleanup that followed a %s', async (end) => {
-  const { preview, warnings } = await retryRender(end);
-  expect(preview).toContain('If step "delete" has undone an earlier step, set "from" to that step');
-  expect(warnings).toMatchObject([{ level: 'warn', fields: { id: 'a', cleanup: ['step "delete"'] } }]);
+test.each(['failure', 'cancellation'] as const)('a retry is refused after the cleanup of a %s', async (end) => {
+  await expect(retryRender(end)).rejects.toThrow(/step "delete" has finished.*an earlier step that the work has undone/);
 });
 
-test('a retry from the undone step acquires a new resource, as the warning advises', async () => {
-  expect(await retryRender('failure', 'create')).toMatchObject({
-    effects: ['delete 1', 'use 2', 'delete 2'],
-    warnings: [],
-  });
+test('a retry from the undone step acquires a new resource, as the refusal advises', async () => {
+  expect(await retryRender('failure', 'create')).toEqual(['delete 1', 'use 2', 'delete 2']);
 });
 
-test('a retry does not warn of a cleanup that preceded the failure', async () => {
-  expect(await retryRender('later failure')).toEqual({ effects: ['use 1', 'delete 1'], warnings: [] });
+test('a retry keeps a cleanup that preceded the failure', async () => {
+  expect(await retryRender('later failure')).toEqual(['use 1', 'delete 1']);
 });
 
-test('the preview and the log warn of a kept cleanup that follows a compensated step', async () => {
+test('no answer keeps a cleanup that follows a compensated step', async () => {
   const fleet = await startFleet(running(...createRepairShop().definitions));
   const handle = await fleet.workflows.start('video', { id: 'a', input: 'announce' });
   await fleet.advanceBy(minutes(1));
-  const preview = (from?: string) => fleet.workflows.previewRetry('video', 'a', { from });
-  expect(await preview()).toEqual(['skipped cleanup step "delete server"']);
-  expect(await preview('announce')).toEqual(['skipped cleanup step "delete server"']);
-  expect(await preview('create server')).toEqual(['step "render"', 'step "delete server"']);
-  await handle.retry();
-  expect(fleet.logs.filter(({ message }) => message.includes('skips a cleanup'))).toMatchObject([
-    { fields: { step: 'step "create server"' } },
-  ]);
+  for (const options of [{}, { keepFinished: true }, { from: 'announce' }]) {
+    await expect(handle.retry(options)).rejects.toThrow('step "delete server" has finished');
+  }
+  const repeats = await fleet.workflows.previewRetry('video', 'a', { from: 'create server' });
+  expect(repeats).toEqual(['step "render"', 'step "delete server"']);
 });
 
-test("a plain retry of the guide's cleanup sample neither uses a deleted server nor leaks one", async () => {
+test("a retry of the guide's cleanup sample neither uses a deleted server nor leaks one", async () => {
   const servers = new Set<string>();
   const rendered = new Set<string>();
   let isFixed = false;
@@ -112,7 +100,10 @@ test("a plain retry of the guide's cleanup sample neither uses a deleted server 
   }
   await fleet.advanceBy(minutes(1));
   isFixed = true;
-  for (const id of videos) await fleet.workflows.retry('video', id);
+  for (const id of videos) {
+    const isRefused = (await fleet.workflows.previewRetry('video', id)).length > 0;
+    await fleet.workflows.retry('video', id, { from: isRefused ? 'render' : undefined });
+  }
   for (const id of videos) await fleet.workflows.handle('video', id).result();
   expect([servers, rendered]).toEqual([new Set(), new Set(videos)]);
 });

@@ -1,4 +1,4 @@
-// A fork leaves its original failed. The operator must learn of the fork before a bulk retry runs the original too.
+// A fork leaves its original failed. A retry of the original is refused, because it would do the work too.
 import { hours, poison, seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
@@ -31,29 +31,30 @@ async function forkFailedRun() {
   async function select(id?: string) {
     await fleet.advanceBy(seconds(10));
     const operations = new WorkflowOperations(fleet.worker(1).runtime);
-    const { workflows, mayMissForks } = await fleet.run(selectWorkflows(operations, 'retry', { name: 'ship', id }));
-    return { mayMissForks, ...Object.fromEntries(workflows.map((each) => [each.id, each.repeats ?? 'no warning'])) };
+    const { workflows, refused = [], mayMissForks } = await fleet.run(selectWorkflows(operations, 'retry', { name: 'ship', id }));
+    const selected = Object.fromEntries(workflows.map((each) => [each.id, each.repeats ?? 'no warning']));
+    return { mayMissForks, ...selected, ...Object.fromEntries(refused.map((each) => [each.id, each.reason])) };
   }
   return { fleet, fork, select, runs: WorkflowRecords.of(workflowStore, fleet).runs };
 }
 
 test('a bulk retry names the fork of a failed workflow', async () => {
   const { fork, select } = await forkFailedRun();
-  expect(await select()).toEqual({ forked: expect.stringContaining('fork "copy" is running'), other: 'no warning' });
+  expect(await select()).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is running'), other: 'no warning' });
   await fork.signal('collected');
-  expect(await select('forked')).toEqual({ forked: expect.stringContaining('fork "copy" is completed') });
+  expect(await select('forked')).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is completed') });
 });
 
 test('a bulk retry still names the fork after the original has failed again', async () => {
   const { fleet, select } = await forkFailedRun();
-  await fleet.workflows.retry(ship, 'forked');
-  expect(await select('forked')).toEqual({ forked: expect.stringContaining('fork "copy"') });
+  await fleet.workflows.retry(ship, 'forked', { from: 'label' });
+  expect(await select('forked')).toEqual({ forked: expect.stringContaining('may still stand: fork "copy"') });
 });
 
 test('a bulk retry names a cancelled fork, whose finished steps may have no compensation', async () => {
   const { fork, select } = await forkFailedRun();
   await fork.cancel();
-  expect(await select()).toEqual({ forked: expect.stringContaining('fork "copy" is cancelled'), other: 'no warning' });
+  expect(await select()).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is cancelled'), other: 'no warning' });
 });
 
 test('a bulk retry reports that its search for forks has reached its limit', async () => {
@@ -65,21 +66,22 @@ test('a bulk retry reports that its search for forks has reached its limit', asy
 test('a bulk retry finds a fork that its original does not record', async () => {
   const { runs, select } = await forkFailedRun();
   expect(await runs.remove(LINKS)).toBe(true);
-  expect(await select('forked')).toEqual({ forked: expect.stringContaining('fork "copy" is running') });
+  expect(await select('forked')).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is running') });
 });
 
-test('a single retry warns of every fork, even one that was retried or deleted', async () => {
+test('a single retry names every fork, even one that was retried or deleted', async () => {
   const { fleet, fork } = await forkFailedRun();
   const { workflows } = fleet;
   await fork.terminate();
   await fork.retry();
-  await Promise.all(['x', 'x'].map((id) => workflows.fork(ship, 'forked', { id })));
+  await Promise.all(['x', 'x'].map((id) => workflows.fork(ship, 'forked', { id, from: 'label' })));
   await expect(workflows.fork(ship, 'forked', { id: 'other' })).rejects.toThrow('already exists');
   await workflows.purge('ship', 'x');
   await fleet.advanceBy(hours(2));
   const forks = ['fork "copy" is running', 'fork "x" is gone'];
   expect(await workflows.previewRetry(ship, 'forked')).toEqual(forks);
-  await workflows.retry(ship, 'forked');
+  await expect(workflows.retry(ship, 'forked', { keepFinished: true })).rejects.toThrow(forks.join('; '));
+  await workflows.retry(ship, 'forked', { from: 'label' });
   expect(fleet.logs.filter(({ message }) => message.includes('has a fork'))).toMatchObject([{ fields: { forks } }]);
 });
 

@@ -74,14 +74,15 @@ test('a retry that is terminated before it reaches the step passes the key on', 
 
 test('a fork and a retry with "from" get new keys, as the preview says', async () => {
   const { fleet, handle, provider } = await terminateCharge('slow');
-  expect(await fleet.workflows.previewRetry('order', 'a', { from: 'charge' })).toEqual(['interrupted step "charge"']);
-  await (await handle.fork({ id: 'b' })).result();
+  expect(await fleet.workflows.previewRetry('order', 'a', { from: 'charge' })).toEqual(['step "charge" may have had its effect']);
+  await expect(handle.fork({ id: 'b' })).rejects.toThrow('step "charge" may have had its effect');
+  await (await handle.fork({ id: 'b', from: 'charge' })).result();
   await handle.retry({ from: 'charge' });
   await handle.result();
   expect(provider.keys.size).toBe(3);
 });
 
-test('a step that fails with its kept key gets a new one', async () => {
+test('a step that is declined with its kept key gets a new one', async () => {
   const { handle, provider } = await terminateCharge('slow');
   provider.answer = 'declined';
   await handle.retry();

@@ -22,37 +22,14 @@ async function fixedOrder() {
   return { shop, fleet, statusAfterCrashes };
 }
 
-test('a retry from the step that the preview names charges once and ships', async () => {
+test('a retry from the step that the refusal names charges once and ships, also through crashes', async () => {
   const { shop, fleet, statusAfterCrashes } = await fixedOrder();
-  expect(await fleet.workflows.previewRetry('order', 'a')).toEqual([expect.stringContaining('from "charge"')]);
+  await expect(fleet.workflows.retry('order', 'a')).rejects.toThrow('set "from" to "apologize"');
+  expect([await statusAfterCrashes(), shop.ledger]).toEqual(['failed', []]);
 
-  await fleet.workflows.retry('order', 'a', { from: 'charge' });
-
-  expect(await statusAfterCrashes()).toBe('completed');
-  expect(shop.ledger).toEqual(['reserve 2', 'charge 2', 'ship 1']);
-});
-
-test('a plain retry stays blocked through crashes, and the advice in its error completes the order', async () => {
-  const { shop, fleet, statusAfterCrashes } = await fixedOrder();
-
-  await fleet.workflows.retry('order', 'a');
-  await fleet.advanceBy(minutes(1));
-  expect(await statusAfterCrashes()).toBe('blocked');
-  await fleet.workflows.terminate('order', 'a');
-  await fleet.workflows.retry('order', 'a');
+  await fleet.workflows.retry('order', 'a', { from: 'apologize' });
 
   expect(await statusAfterCrashes()).toBe('completed');
   expect(shop.ledger).toEqual(['reserve 2', 'charge 2', 'ship 1']);
   await replayHistory(shop.order, await fleet.workflows.history('order', 'a'));
-});
-
-test('a cancellation does not unblock the retry, and refunds nothing a second time', async () => {
-  const { shop, fleet, statusAfterCrashes } = await fixedOrder();
-  await fleet.workflows.retry('order', 'a');
-  await fleet.advanceBy(minutes(1));
-
-  await fleet.workflows.cancel('order', 'a');
-
-  expect(await statusAfterCrashes()).toBe('blocked');
-  expect(shop.ledger).toEqual(['reserve 2']);
 });

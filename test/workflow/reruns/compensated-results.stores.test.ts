@@ -29,8 +29,8 @@ inVirtualTime('two forks and a retry of a terminated workflow refund its charge 
   );
   await handle.terminate();
   await fleet.advanceBy(100);
-  const runs = [await handle.fork({ id: 'B' }), await handle.fork({ id: 'C' }), handle];
-  await handle.retry();
+  const runs = [await handle.fork({ id: 'B' }), await handle.fork({ id: 'C', from: 'go' }), handle];
+  await handle.retry({ from: 'go' });
   for (const run of runs) await run.signal('go');
   await fleet.advanceBy(100);
 
@@ -39,13 +39,13 @@ inVirtualTime('two forks and a retry of a terminated workflow refund its charge 
   expect(warnings(fleet)).toEqual([expect.stringContaining('is retried although it has a fork'), SHARED, SHARED]);
 });
 
-inVirtualTime('a fork and its own fork warn that the running original can compensate their charge', async (fleet) => {
+inVirtualTime('a fork and its own fork warn that the terminated original can compensate their charge', async (fleet) => {
   const { handle, refunds } = await charged(fleet, (flow) => flow.signal('go'));
+  await Promise.all([handle.terminate(), fleet.advanceBy(100)]);
   const fork = await handle.fork({ id: 'B' });
   await fork.signal('go');
-  await handle.cancel();
   await fleet.advanceBy(100);
-  expect([(await fork.describe())?.status, refunds]).toEqual(['completed', ['A refunds A1']]);
+  expect([(await fork.describe())?.status, refunds]).toEqual(['completed', []]);
   expect(warnings(fleet)).toEqual([SHARED]);
 
   await fork.fork({ id: 'C' });
@@ -74,7 +74,7 @@ for (const [from, expected] of [
         return flow.step('ship', () => (flow.run === 1 ? poison('closed') : payment));
       });
       fleet.logs.length = 0;
-      await handle.retry({ from });
+      await handle.retry({ from, keepFinished: from === undefined });
       await fleet.advanceBy(100);
 
       expect([(await handle.describe())?.result, warnings(fleet)]).toEqual(['A2', expected]);
@@ -96,7 +96,7 @@ inVirtualTime('a retry does not warn about reusing the compensation of a scope',
   await fleet.advanceBy(100);
 
   expect((await handle.describe())?.result).toBe('shipped');
-  expect(warnings(fleet)).toEqual(['workflow result reused after a step ran again']);
+  expect(warnings(fleet)).toEqual([]);
 });
 
 for (const [delayMs, isCompensated] of [

@@ -8,13 +8,13 @@ import {
   forever,
   ignore,
   play,
-  retry,
   signal,
   update,
   type Action,
   type Code,
 } from '../../support/workflow/timed-run.js';
 
+const retry: Action = ({ fleet }) => fleet.workflows.retry('main', 'a', { keepFinished: true });
 const failInFirstRun = (flow: ExtendedFlow) => flow.step('pay', () => (flow.run === 1 ? poison('down') : 'paid'));
 
 describe('while a compensated step runs again', () => {
@@ -48,19 +48,12 @@ describe('while a compensated step runs again', () => {
   });
 });
 
-it.each([
-  [
-    'no workflow but a child that starts over with another input',
-    (run: number) => `seat ${run}`,
-    ['seat 1 got name', 'seat 2 got name'],
-  ],
-  ['no workflow if the child resumes', () => 'seat 1', ['seat 1 got name']],
-])('a retry repeats its signals for %s', async (_, seatIn, received) => {
+it('a retry repeats its signals for no workflow if its child resumes', async () => {
   const listening: Code = async (flow, { work, input }) => {
     for (;;) await work(`${String(input)} got ${String(await flow.signal('item'))}`);
   };
   const run: Code = async (flow) => {
-    const seat = await flow.step('reserve', () => seatIn(flow.run), { compensate: ignore });
+    const seat = await flow.step('reserve', () => 'seat 1');
     const child = flow.child('ticket', seat, { id: 'c' });
     await flow.handle('ticket', 'c').signal('item', 'name');
     await flow.handle('ticket', 'other').signal('item', 'copy');
@@ -80,7 +73,7 @@ it.each([
   );
   await at(3);
 
-  expect(notes.toSorted()).toEqual(['audit got line', 'other ticket got copy', ...received]);
+  expect(notes.toSorted()).toEqual(['audit got line', 'other ticket got copy', 'seat 1 got name']);
   expect(fleet.published('out')).toHaveLength(1);
 });
 

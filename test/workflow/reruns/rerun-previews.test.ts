@@ -1,5 +1,5 @@
 // What an operator is told before a retry or fork.
-import { poison, seconds } from 'pulsework';
+import { seconds } from 'pulsework';
 import { expect, it } from 'vitest';
 import { main } from '../../support/workflow/deploys.js';
 import { define } from '../../support/workflow/fleet-tools.js';
@@ -22,32 +22,10 @@ it('a fork lists the updates and answers that it must wait for again, but no cal
   await outcomeOf((await start('main', 'a')).update('add', 1));
   await outcomeOf(workflows.resolve(token, true), seconds(5));
 
-  expect((await workflows.previewRerun('main', 'a', { kind: 'fork', from: 'begin' })).awaited).toEqual([
+  expect((await workflows.checkRerun('main', 'a', { kind: 'fork', from: 'begin' })).awaited).toEqual([
     'update "add"',
     'callback "approval"',
   ]);
-});
-
-it.each([
-  ['by its name', 'reserve', 'reserve'],
-  ['by its position if its name is a number', '42', 0],
-])('a step that a cleanup may have undone is offered as the start %s', async (_, name, from) => {
-  const { workflows, start } = await oneWorker([
-    main(async (flow) => {
-      await flow.step(name, () => 1);
-      try {
-        await flow.step('ship', () => poison('down'));
-      } finally {
-        await flow.step('release', () => 1);
-      }
-    }),
-  ]);
-  await start('main', 'a');
-
-  expect(await workflows.previewRerun('main', 'a', { kind: 'retry' })).toMatchObject({
-    cleanup: ['step "release"'],
-    saferStarts: [{ from, at: 0 }],
-  });
 });
 
 it('a fork lists a child whose chosen id begins like a derived one', async () => {
@@ -62,7 +40,7 @@ it('a fork lists a child whose chosen id begins like a derived one', async () =>
   ]);
   await start('main', 'a');
 
-  expect((await workflows.previewRerun('main', 'a', { kind: 'fork', from: 'begin' })).namedChildren).toEqual([
+  expect((await workflows.checkRerun('main', 'a', { kind: 'fork', from: 'begin' })).namedChildren).toEqual([
     expect.stringContaining('invoice'),
   ]);
 });
@@ -76,7 +54,7 @@ it('a fork lists the step that a termination has interrupted', async () => {
   ]);
   await outcomeOf((await start('main', 'a')).terminate(), seconds(10));
 
-  expect((await workflows.previewRerun('main', 'a', { kind: 'fork', from: 'begin' })).interrupted).toEqual([
-    'step "charge"',
+  expect((await workflows.checkRerun('main', 'a', { kind: 'fork', from: 'begin' })).repeats).toEqual([
+    { subject: 'step "charge"', state: 'may have had its effect', at: 1 },
   ]);
 });

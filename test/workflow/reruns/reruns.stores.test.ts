@@ -43,7 +43,7 @@ inVirtualTime('a retry keeps the updates that were confirmed after the failed st
   const handle = await (await fleet.worker([main], NO_SCANS)).start(main, START);
   await fleet.advanceBy(100);
   expect((await Promise.all([handle.update('add', 5), fleet.advanceBy(seconds(2))]))[0]).toBe(5);
-  await handle.retry();
+  await handle.retry({ keepFinished: true });
   await fleet.advanceBy(seconds(2));
 
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 5 });
@@ -65,7 +65,7 @@ inVirtualTime('a retry skips an update whose handler only the failure had regist
   });
   const handle = await (await fleet.worker([main], NO_SCANS)).start(main, START);
   await Promise.all([handle.update('abandon', null), fleet.advanceBy(seconds(1))]);
-  await handle.retry();
+  await handle.retry({ keepFinished: true });
   await fleet.advanceBy(100);
 
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 2 });
@@ -84,10 +84,13 @@ for (const heldMs of [seconds(1), seconds(12)]) {
       const workflows = await fleet.worker([parent, child], { ...NO_SCANS, store: storeWith(inner, { takeOutgoing }) });
       const handle = await workflows.start(parent, START);
       await fleet.advanceBy(100);
-      const retried = handle.retry();
+      const refusal = handle.retry().catch(String);
       await fleet.advanceBy(heldMs);
       relay.open();
-      await Promise.all([retried, fleet.advanceBy(seconds(3))]);
+      await fleet.advanceBy(seconds(3));
+      // After ten seconds, a child that has yet to start looks like a deleted one.
+      expect(await refusal).toEqual(heldMs > seconds(10) ? expect.stringContaining('its history is gone') : undefined);
+      if (heldMs > seconds(10)) await Promise.all([handle.retry(), fleet.advanceBy(seconds(3))]);
 
       expect(await handle.describe()).toMatchObject({ status: 'completed', result: 'done' });
     },
@@ -107,7 +110,7 @@ inVirtualTime('flow.run is 1 in a child that starts over', async (fleet) => {
   expect((await handle.describe())?.result).toEqual([2, 2]);
 });
 
-for (const original of ['running', 'completed', 'terminated']) {
+for (const original of ['completed', 'terminated']) {
   inVirtualTime(`a failed fork of a ${original} workflow undoes only the steps that it owns`, async (fleet) => {
     const ledger: string[] = [];
     const order = define('order', async (flow) => {
@@ -118,7 +121,7 @@ for (const original of ['running', 'completed', 'terminated']) {
     });
     const handle = await (await fleet.worker([order], NO_SCANS)).start(order, START);
     await fleet.advanceBy(100);
-    if (original !== 'running') await (original === 'completed' ? handle.signal('delivered') : handle.terminate());
+    await (original === 'completed' ? handle.signal('delivered') : handle.terminate());
     await fleet.advanceBy(100);
     const fork = await handle.fork({ id: 'B', from: 'ship' });
     await fleet.advanceBy(100);

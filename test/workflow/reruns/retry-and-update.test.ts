@@ -36,7 +36,7 @@ it('a retried workflow does not repeat earlier steps, sleeps or publishes, but r
   await using test = await testWorkflow(main);
   await test.start(main, START);
   await expect(test.result(main, '1')).rejects.toThrow('down');
-  await test.retry(main, '1');
+  await test.retry(main, '1', { from: 'ship' });
   await test.advanceBy(1);
 
   expect(await test.describe(main, '1')).toMatchObject({ result: true, retries: 1 });
@@ -58,7 +58,7 @@ it('a forked workflow waits again for a signal that timed out, and a retried wor
   await test.signal('main', '2', 'ok', true);
   await test.result('main', '2');
   await test.restart(version('renamed'));
-  await test.retry('main', '1');
+  await test.retry('main', '1', { from: 'ok' });
 
   await expect(test.result('main', '1')).rejects.toThrow('a result for step "charge"');
   expect(test.steps).toEqual(['charge']);
@@ -210,12 +210,10 @@ it('signals that a retry did not read reach the run after continueAsNew before n
   const ship = failingOn(1);
   const main = define(async (flow, input) => {
     if (input === 1) return [await flow.signal('note'), await flow.signal('note'), await flow.signal('note')];
-    try {
+    if (await flow.step('reserve', () => flow.run === 1, { compensate: () => undefined })) {
+      await flow.signal('note');
+      await flow.signal('note');
       await flow.step('ship', ship);
-    } catch (error) {
-      await flow.signal('note');
-      await flow.signal('note');
-      throw error;
     }
     await flow.sleep('nap', minutes(1));
     return flow.continueAsNew(1);
@@ -224,7 +222,7 @@ it('signals that a retry did not read reach the run after continueAsNew before n
   await test.start(main, START);
   for (const note of [1, 2]) await test.signal(main, '1', 'note', note);
   await test.settled();
-  await test.retry(main, '1');
+  await test.retry(main, '1', { keepFinished: true });
   await test.signal(main, '1', 'note', 3);
 
   expect(await test.result(main, '1')).toEqual([1, 2, 3]);

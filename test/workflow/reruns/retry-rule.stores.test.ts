@@ -7,6 +7,9 @@ import { main, started } from '../../support/workflow/deploys.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
+const KEEP = { keepFinished: true };
+const REFUSED = 'has work that may still stand';
+
 /** A step that fails in the first run. */
 const ship = (flow: ExtendedFlow, result?: unknown) =>
   flow.step('ship', () => (flow.run === 1 ? poison('down') : result));
@@ -37,7 +40,8 @@ for (const cause of ['cancellation', 'scope timeout']) {
     const workflow = await started(fleet, [code]);
     if (cause === 'cancellation') await workflow.handle.cancel();
     await workflow.outcome();
-    await workflow.retry();
+    await expect(workflow.retry(KEEP)).rejects.toThrow('step "mail" has finished; publish to "out" has finished');
+    await workflow.retry({ from: cause === 'cancellation' ? 'pack' : 0 });
 
     expect(mails).toEqual(['cancelled', 'shipped']);
     expect(await workflow.published('out')).toEqual(mails);
@@ -61,7 +65,7 @@ inVirtualTime('a retry on another path keeps signals, updates and the work after
   await workflow.signal('pay', 100);
   await workflow.update(50, 'top-up');
   await workflow.signal('approved', 'ann');
-  await workflow.retry();
+  await workflow.retry(KEEP);
 
   expect(await workflow.outcome()).toEqual([150, 'ann']);
   expect(steps).toEqual(['pick', 'invoice', 'charge', 'order in']);
@@ -78,7 +82,7 @@ for (const [doubt, rest] of [
       return rest(flow).then(() => ship(flow, 'shipped'));
     });
     const workflow = await started(fleet, [code]);
-    await workflow.retry();
+    await workflow.retry(KEEP);
     expect(await workflow.outcome()).toContain(
       `blocked: the code took another path than the earlier run, which has ${doubt}`,
     );
@@ -99,7 +103,7 @@ inVirtualTime('a retry blocks instead of completing without a confirmed update',
   const workflow = await started(fleet, [code]);
   await workflow.update(null);
   await workflow.signal('go');
-  await workflow.retry();
+  await workflow.retry(KEEP);
 
   expect(await workflow.outcome()).toMatch(/^blocked: the earlier run confirmed update "add"/);
 });
@@ -112,7 +116,7 @@ inVirtualTime('a signal that a retry does not read goes to its continuation', as
   });
   const workflow = await started(fleet, [code]);
   await workflow.signal('go', 7);
-  await workflow.retry();
+  await workflow.retry(KEEP);
 
   expect(await workflow.outcome()).toBe(7);
 });
@@ -162,7 +166,7 @@ inVirtualTime(
     });
     const workflow = await started(fleet, [code]);
     await workflow.outcome();
-    await workflow.retry();
+    await workflow.retry(KEEP);
 
     const [created, shipped] = (await workflow.outcome()) as unknown[][];
     expect(created).toHaveLength(3);
@@ -222,7 +226,7 @@ inVirtualTime('a retry does not repeat the work that another branch did after a 
   });
   const workflow = await started(fleet, [code]);
   await workflow.outcome();
-  await workflow.retry();
+  await workflow.retry(KEEP);
 
   expect(await workflow.outcome()).toBe(1);
 });
@@ -312,11 +316,11 @@ for (const [path, run] of Object.entries(DOUBTFUL_PATHS)) {
       run(flow, (name, ms = 1) => flow.step(name, () => fleet.pause(ms).then(() => void steps.push(name)))),
     );
     const workflow = await started(fleet, [code]);
-    await workflow.retry();
+    await workflow.retry(KEEP);
     const first = await workflow.outcome();
     await workflow.handle.terminate();
     await fleet.advanceBy(100);
-    await workflow.retry();
+    await workflow.retry(KEEP);
 
     expect([...steps, ...(await workflow.published('out'))].filter((name) => name === 'invoice')).toHaveLength(1);
     for (const outcome of [first, await workflow.outcome()]) {
@@ -334,7 +338,7 @@ inVirtualTime('the work after a join keeps its result when one branch changes pa
     return ship(flow, 'shipped');
   });
   const workflow = await started(fleet, [code]);
-  await workflow.retry();
+  await workflow.retry(KEEP);
 
   expect([await workflow.outcome(), steps]).toEqual(['shipped', ['pick', 'invoice', 'order in']]);
 });
@@ -350,10 +354,10 @@ inVirtualTime(
       return ship(flow, id);
     });
     const workflow = await started(fleet, [code]);
-    await workflow.retry();
+    await workflow.retry(KEEP);
     await workflow.handle.cancel();
     await workflow.outcome();
-    await workflow.retry();
+    await workflow.retry(KEEP);
 
     expect([await workflow.outcome()]).toEqual(ids);
   },
@@ -405,7 +409,7 @@ const CAUGHT_FAILURES: Record<string, (checked: Promise<unknown>, step: Step) =>
 };
 
 for (const [when, recover] of Object.entries(CAUGHT_FAILURES)) {
-  inVirtualTime(`retries keep the work of a branch that caught a later failure and went on ${when}`, async (fleet) => {
+  inVirtualTime(`a retry is refused if a branch has caught a later failure and gone on ${when}`, async (fleet) => {
     const steps: string[] = [];
     const code = main(async (flow) => {
       const step: Step = (name, ms = 1) => flow.step(name, () => fleet.pause(ms).then(() => void steps.push(name)));
@@ -417,17 +421,17 @@ for (const [when, recover] of Object.entries(CAUGHT_FAILURES)) {
     const workflow = await started(fleet, [code]);
     await workflow.outcome();
     const first = [...steps];
-    await workflow.retry();
-    await workflow.outcome();
-    await workflow.retry();
 
     expect(first).toContain('invoice');
-    expect([await workflow.outcome(), steps]).toEqual(['shipped', first]);
+    await expect(workflow.retry()).rejects.toThrow('step "invoice" has finished');
+    // It is not known whether the work after a failure needs that failure.
+    const outcome = await workflow.retry(KEEP).then(() => workflow.outcome(), String);
+    expect([outcome, steps]).toEqual([expect.stringMatching(`${REFUSED}|^failed: step "ship"`), first]);
   });
 }
 
 for (const place of ['after allSettled', 'in a branch that throws again']) {
-  inVirtualTime(`retries repeat a later failure and its cleanup ${place}`, async (fleet) => {
+  inVirtualTime(`retries with "from" repeat a later failure and its cleanup ${place}`, async (fleet) => {
     const mails: string[] = [];
     const code = main(async (flow) => {
       const mail = (text: string) => flow.step('mail', () => void mails.push(text));
@@ -441,9 +445,10 @@ for (const place of ['after allSettled', 'in a branch that throws again']) {
     });
     const workflow = await started(fleet, [code]);
     await workflow.outcome();
-    await workflow.retry();
+    await expect(workflow.retry(KEEP)).rejects.toThrow(REFUSED);
+    await workflow.retry({ from: 'ship' });
     await workflow.outcome();
-    await workflow.retry();
+    await workflow.retry({ from: 'ship' });
 
     expect([await workflow.outcome(), mails]).toEqual(['shipped', ['run 1', 'run 2', 'run 3']]);
   });
@@ -465,7 +470,7 @@ inVirtualTime(
     });
     const workflow = await started(fleet, [code]);
     await workflow.outcome();
-    await workflow.retry();
+    await workflow.retry(KEEP);
     expect([await workflow.outcome(), steps]).toEqual(['shipped', ['invoice']]);
   },
 );

@@ -18,7 +18,7 @@ test('no generated program goes on with a compensated result, or compensates it 
   const { violations, outcomes } = await runSeeds('ledger', sampleSize(20, 100));
 
   expect(violations).toEqual([]);
-  expect(outcomes).toContain('blocked on an undone result at some point');
+  expect(outcomes).toContain('ended completed');
 });
 
 test('a retry is planned although earlier retries have run the same commands in another order', async () => {

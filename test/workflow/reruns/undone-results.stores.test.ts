@@ -1,4 +1,5 @@
-// A retry keeps a step that a scope has compensated, but never goes on with its result or compensates it again.
+// A retry never goes on with the result of a compensated step, or compensates it again. It repeats a step that was undone
+// after its cut, and keeps one that a scope had undone before.
 import { minutes } from 'pulsework';
 import type { ExtendedFlow, RunningStep, WorkflowsOptions } from 'pulsework/workflow';
 import { expect } from 'vitest';
@@ -18,6 +19,7 @@ async function startOrder(fleet: VirtualFleet, code: Code, firstMs = minutes(1))
       await shop.work(flow, 'clear', { seconds: 10 });
       return charge;
     }),
+    define('waiting', (flow) => flow.signal('go')),
   ];
   const workflows = await fleet.worker(definitions, NO_SCANS);
   const handle = await workflows.start('order', { id: 'A', input: null });
@@ -32,6 +34,7 @@ async function startOrder(fleet: VirtualFleet, code: Code, firstMs = minutes(1))
     handle,
     act,
     retry: (from?: string, ms?: number) => act(handle.retry({ from }), ms),
+    keep: (ms?: number) => act(handle.retry({ keepFinished: true }), ms),
     terminate: () => act(handle.terminate({ children: true })),
     preview: (from?: string) => workflows.previewRetry('order', 'A', { from }),
   };
@@ -47,36 +50,55 @@ function bookHotel(flow: ExtendedFlow, shop: PayingShop): Promise<unknown> {
   return firstChoice.catch(() => shop.pay(flow, 'hostel'));
 }
 
-inVirtualTime('a retry after a fix blocks before it ships on a refund, and the next retry charges', async (fleet) => {
-  const { shop, handle, retry, terminate, preview } = await startOrder(fleet, fulfil);
+/** Like `fulfil`, but the code goes on after the refund and fails later. */
+const fulfilOrApologize: Code = async (flow, shop) => {
+  const fulfilment = flow.scope('fulfil', async () => {
+    await shop.pay(flow, 'charge');
+    if (!shop.isFixed) throw new Error('unknown country');
+    await shop.work(flow, 'ship');
+  });
+  await fulfilment.catch(() => shop.work(flow, 'apologize'));
+  await shop.work(flow, 'mail', { failsOn: 1 });
+};
+
+inVirtualTime('a retry after a fix repeats a scope that was undone after the cut', async (fleet) => {
+  const { shop, retry } = await startOrder(fleet, fulfil);
   shop.isFixed = true;
 
-  expect(await retry()).toEqual(['blocked', 'reserve 2']);
-  expect((await handle.describe())?.error?.message).toContain('step "charge", which an earlier run has compensated');
+  await expect(retry()).rejects.toThrow(/step "apologize" has finished.*"from" to "apologize"/);
+  expect(await retry('apologize')).toEqual(['completed', 'reserve 2', 'charge 2', 'ship 1']);
+});
+
+inVirtualTime('a retry after a fix blocks before it ships on a refund from before the cut', async (fleet) => {
+  const { shop, handle, retry, keep, terminate } = await startOrder(fleet, fulfilOrApologize);
+  shop.isFixed = true;
+
+  expect(await retry()).toEqual(['blocked']);
+  expect((await handle.describe())?.error?.message).toContain('"charge"');
   await terminate();
-  expect(await preview()).toEqual([]);
-  expect(await retry()).toEqual(['completed', 'charge 2', 'ship 1']);
+  await expect(keep()).rejects.toThrow('step "apologize" belongs to an earlier run');
+  expect(await retry('charge')).toEqual(['completed', 'charge 2', 'ship 1', 'mail 2']);
 });
 
 inVirtualTime('a fork after a fix blocks too', async (fleet) => {
-  const { shop, handle, act } = await startOrder(fleet, fulfil);
+  const { shop, handle, act } = await startOrder(fleet, fulfilOrApologize);
   shop.isFixed = true;
 
-  expect(await act(handle.fork({ id: 'B' }), minutes(1), 'B')).toEqual(['blocked', 'reserve 2']);
+  expect(await act(handle.fork({ id: 'B' }), minutes(1), 'B')).toEqual(['blocked']);
 });
 
 inVirtualTime('the "from" that the preview names charges and ships in one retry', async (fleet) => {
-  const { shop, retry, preview } = await startOrder(fleet, fulfil);
+  const { shop, retry, preview } = await startOrder(fleet, fulfilOrApologize);
   shop.isFixed = true;
 
   expect(await preview()).toEqual(['compensated step "charge", which runs again only from "charge"']);
-  expect(await retry('charge')).toEqual(['completed', 'reserve 2', 'charge 2', 'ship 1']);
+  expect(await retry('charge')).toEqual(['completed', 'charge 2', 'ship 1', 'mail 2']);
 });
 
-inVirtualTime('a retry of a scope that fails again neither charges nor refunds its step', async (fleet) => {
-  const { retry } = await startOrder(fleet, fulfil);
+inVirtualTime('a retry of a scope that fails again before the cut neither charges nor refunds', async (fleet) => {
+  const { retry } = await startOrder(fleet, fulfilOrApologize);
 
-  expect(await retry()).toEqual(['failed', 'reserve 2', 'refund reserve 2']);
+  expect(await retry()).toEqual(['completed', 'mail 2']);
 });
 
 for (const [use, goOn] of [
@@ -88,7 +110,6 @@ for (const [use, goOn] of [
     `a retry blocks before it ${use} on a refund, also if the fix removes the compensation`,
     async (fleet) => {
       const { shop, retry } = await startOrder(fleet, async (flow, shop) => {
-        await shop.pay(flow, 'reserve');
         const paying = flow.scope('pay', async () => {
           await (shop.isFixed ? shop.work(flow, 'charge') : shop.pay(flow, 'charge'));
           if (!shop.isFixed) throw new Error('unknown country');
@@ -98,22 +119,20 @@ for (const [use, goOn] of [
       });
       shop.isFixed = true;
 
-      expect(await retry()).toEqual(['blocked', 'reserve 2']);
+      expect(await retry()).toEqual(['blocked']);
       expect(fleet.broker.topics()).not.toContain(fleet.broker.fullName('paid'));
     },
   );
 }
 
-inVirtualTime('the repair of a blocked retry does not book an abandoned choice again', async (fleet) => {
-  const { shop, retry, terminate } = await startOrder(fleet, async (flow, shop) => {
+inVirtualTime('a retry does not book a choice again that was abandoned before the cut', async (fleet) => {
+  const { shop, retry } = await startOrder(fleet, async (flow, shop) => {
     await bookHotel(flow, shop);
     await shop.fulfil(flow);
   });
   shop.isFixed = true;
 
-  expect(await retry()).toEqual(['blocked', 'hostel 2', 'reserve 2']);
-  await terminate();
-  expect(await retry()).toEqual(['completed', 'charge 2', 'ship 1']);
+  expect(await retry('apologize')).toEqual(['completed', 'hostel 2', 'reserve 2', 'charge 2', 'ship 1']);
 });
 
 function rejectOnAbort(signal: AbortSignal): Promise<never> {
@@ -121,7 +140,7 @@ function rejectOnAbort(signal: AbortSignal): Promise<never> {
 }
 
 inVirtualTime('a retry does not book the loser of a race again, although its step was aborted', async (fleet) => {
-  const { retry } = await startOrder(fleet, async (flow, shop) => {
+  const { retry, keep } = await startOrder(fleet, async (flow, shop) => {
     const compensate = () => fleet.pause(500).then(() => shop.refund('hotel'));
     await flow.race({
       hotel: flow.scope('hotel', async () => {
@@ -133,7 +152,8 @@ inVirtualTime('a retry does not book the loser of a race again, although its ste
     await shop.work(flow, 'mail', { seconds: 1, failsOn: 1 });
   });
 
-  expect(await retry()).toEqual(['completed', 'hostel 2', 'mail 2']);
+  await expect(retry()).rejects.toThrow('step "confirm" may have had its effect');
+  expect(await keep()).toEqual(['completed', 'hotel', 'hostel 2', 'refund hotel', 'mail 2']);
 });
 
 inVirtualTime('a retry repeats a compensated step together with the failure that stopped its scope', async (fleet) => {
@@ -144,7 +164,7 @@ inVirtualTime('a retry repeats a compensated step together with the failure that
     await flow.all([paying.catch(() => undefined), shop.work(flow, 'mail', { seconds: 5, failsOn: 1 })]);
   });
 
-  expect(await retry()).toEqual(['completed', 'charge 2', 'check 2', 'mail 2']);
+  expect(await retry()).toEqual(['completed', 'mail 2']);
 });
 
 /** The scope times out in the first run. In a cancelled retry it returns, because its code catches the cancellation. */
@@ -157,7 +177,7 @@ function payWithOptionalCoupon(flow: ExtendedFlow, shop: PayingShop): Promise<st
   return flow.scope('pay', pay, { timeoutMs: 10_000 }).catch(() => undefined);
 }
 
-inVirtualTime('a retry does not complete on a refund, also if its code catches a cancellation', async (fleet) => {
+inVirtualTime('a retry that catches its cancellation completes on a new charge', async (fleet) => {
   const { handle, act, retry } = await startOrder(fleet, async (flow, shop) => {
     const reserve = ({ signal }: RunningStep) => Promise.race([fleet.pause(5_000), rejectOnAbort(signal)]);
     const [charge] = await flow.all([
@@ -167,9 +187,10 @@ inVirtualTime('a retry does not complete on a refund, also if its code catches a
     if (charge === undefined) await shop.work(flow, 'remind', { failsOn: 1 });
     return charge;
   });
-  expect(await retry(undefined, 1_000)).toEqual(['running']);
+  expect(await retry(undefined, 1_000)).toEqual(['running', 'charge 2']);
 
-  expect(await act(handle.cancel())).toEqual(['blocked']);
+  expect(await act(handle.cancel())).toEqual(['completed']);
+  expect((await handle.describe())?.result).toBe('charge 2');
 });
 
 for (const [cleanup, unlock] of [
@@ -185,9 +206,9 @@ for (const [cleanup, unlock] of [
       };
       return withCleanup(order(), () => unlock(flow, shop));
     });
-    expect(await retry(undefined, 1_000)).toEqual(['running']);
+    expect(await retry('remind', 1_000)).toEqual(['running', 'charge 2']);
 
-    expect(await act(handle.cancel())).toEqual(['cancelled', 'reserve 2', 'unlock 2', 'refund reserve 2']);
+    expect(await act(handle.cancel())).toEqual(['cancelled', 'reserve 2', 'unlock 2', 'refund reserve 2', 'refund charge 2']);
   });
 }
 
@@ -203,9 +224,9 @@ inVirtualTime('a cancelled retry runs the cleanup of a scope that has an undone 
     ]);
     await shop.work(flow, 'remind', { failsOn: 1 });
   });
-  expect(await retry(undefined, 1_000)).toEqual(['running']);
+  expect(await retry('unlock', 1_000)).toEqual(['running', 'charge 2']);
 
-  expect(await act(handle.cancel())).toEqual(['cancelled', 'unlock 2', 'reserve 2', 'refund reserve 2']);
+  expect(await act(handle.cancel())).toEqual(['cancelled', 'unlock 2', 'refund charge 2', 'reserve 2', 'refund reserve 2']);
 });
 
 inVirtualTime('a retry runs new cleanup in a cancelled scope that has an undone step', async (fleet) => {
@@ -225,29 +246,26 @@ inVirtualTime('a retry runs new cleanup in a cancelled scope that has an undone 
     await shop.work(flow, 'mail', { failsOn: 1 });
   });
 
-  expect(await retry()).toEqual(['completed', 'release seat 1', 'mail 2']);
+  expect(await retry()).toEqual(['completed', 'deposit 2', 'release seat 1', 'refund deposit 2', 'mail 2']);
 });
 
-inVirtualTime('a retry that fails beside an undone step does not refund it again', async (fleet) => {
+inVirtualTime('a retry that fails beside an undone step refunds only its own charge', async (fleet) => {
   const { retry } = await startOrder(fleet, async (flow, shop) => {
     await flow.all([shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }), bookHotel(flow, shop)]);
     await shop.work(flow, 'mail', { failsOn: 1 });
   });
 
-  expect(await retry()).toEqual(['failed']);
-  const [status, ...ledger] = await retry();
-  expect(status).toBe('completed');
-  expect(ledger.filter((entry) => entry?.includes('hotel'))).toEqual(['hotel 2', 'refund hotel 2']);
+  expect(await retry()).toEqual(['failed', 'hotel 2', 'confirm 2', 'refund hotel 2']);
 });
 
-inVirtualTime('a branch can publish beside a scope that has yet to fail again', async (fleet) => {
+inVirtualTime('a branch can publish beside a scope that runs again', async (fleet) => {
   const { retry } = await startOrder(fleet, async (flow, shop) => {
     const flight = shop.pay(flow, 'flight', { seconds: 2, failsOn: 2 }).catch(() => flow.publish('news', 'no flight'));
     await flow.all([flight, bookHotel(flow, shop)]);
     await shop.work(flow, 'mail', { failsOn: 1 });
   });
 
-  expect(await retry()).toEqual(['completed', 'hostel 2', 'mail 2']);
+  expect(await retry()).toEqual(['completed', 'hotel 2', 'confirm 2', 'mail 2']);
 });
 
 inVirtualTime('the method can return while a scope with an undone step still waits', async (fleet) => {
@@ -258,7 +276,7 @@ inVirtualTime('the method can return while a scope with an undone step still wai
     if (await booking.catch(() => false)) await shop.work(flow, 'mail', { failsOn: 1 });
   });
 
-  expect(await retry()).toEqual(['completed']);
+  expect(await retry()).toEqual(['completed', 'deposit 2']);
 });
 
 for (const [action, goOn] of [
@@ -274,7 +292,7 @@ for (const [action, goOn] of [
       else await goOn(flow);
     });
 
-    expect(await retry()).toEqual(['completed']);
+    expect(await retry()).toEqual(['completed', 'deposit 2', ...(action === 'publish' ? ['refund deposit 2'] : [])]);
   });
 }
 
@@ -298,14 +316,14 @@ const holdUntilBooked: Code = async (flow, shop) => {
 inVirtualTime('another branch can take a new path while a scope with an undone step only waits', async (fleet) => {
   const { retry } = await startOrder(fleet, holdUntilBooked);
 
-  expect(await retry()).toEqual(['completed', 'other flight 1', 'mail 2']);
+  expect(await retry()).toEqual(['completed', 'hold 2', 'other flight 1', 'refund hold 2', 'mail 2']);
 });
 
-inVirtualTime('a retry blocks when that scope goes on after its wait', async (fleet) => {
+inVirtualTime('after a fix, that scope goes on with its new result', async (fleet) => {
   const { shop, retry } = await startOrder(fleet, holdUntilBooked);
   shop.isFixed = true;
 
-  expect(await retry()).toEqual(['blocked', 'other flight 1']);
+  expect(await retry()).toEqual(['completed', 'hold 2', 'other flight 1', 'check in 1', 'mail 2']);
 });
 
 inVirtualTime('a retry blocks before an enclosing scope publishes on a refund', async (fleet) => {
@@ -359,31 +377,28 @@ inVirtualTime('a retry keeps the route that followed the end of a stopped child'
   expect(await retry()).toEqual(['completed', 'label 2']);
 });
 
-inVirtualTime('a terminated retry does not lose the route that preceded the end of a stopped child', async (fleet) => {
-  const { shop, retry, terminate } = await startOrder(fleet, (flow, shop) =>
+inVirtualTime('a retry is refused for the work of a child that has outlived its cancellation', async (fleet) => {
+  const { keep } = await startOrder(fleet, (flow, shop) =>
     flow.all([
       shop.pay(flow, 'reserve', { seconds: 1 }),
       shop.work(flow, 'label', { seconds: 6, failsOn: 1 }),
       chooseRoute(flow, shop, 4),
     ]),
   );
-  expect(shop.ledger).toContain('express 1');
-  expect(await retry(undefined, 500)).toEqual(['running']);
-  expect(await terminate()).toEqual(['terminated', 'reserve 2']);
 
-  expect(await retry()).toEqual(['completed', 'reserve 3', 'label 2']);
+  await expect(keep()).rejects.toThrow(/step "clear" of child "payment" \S+ has finished.*retry that child first/);
 });
 
 inVirtualTime('a termination with children accepts a child whose start the retry holds back', async (fleet) => {
-  const { retry, terminate } = await startOrder(fleet, (flow, shop) =>
+  const { keep, terminate } = await startOrder(fleet, (flow, shop) =>
     flow.all([
-      flow.child('payment', null),
+      flow.child('waiting', null),
       shop.pay(flow, 'charge', { seconds: 5 }),
       shop.work(flow, 'label', { seconds: 6, failsOn: 1 }),
     ]),
   );
 
-  expect(await retry(undefined, 1_000)).toEqual(['running']);
+  expect(await keep(1_000)).toEqual(['running']);
   expect((await terminate())[0]).toBe('terminated');
 });
 
@@ -392,6 +407,9 @@ inVirtualTime('the preview names a terminated child only if "from" starts it ove
   await terminate();
 
   expect(await preview()).toEqual([]);
-  expect(await preview('payment')).toEqual(['interrupted child "payment"']);
+  expect(await preview('payment')).toEqual([
+    'step "balance" of child "payment" "order/A/1/0"',
+    'step "clear" of child "payment" "order/A/1/0" may have had its effect',
+  ]);
   expect(await retry('payment')).toContain('balance 2');
 });

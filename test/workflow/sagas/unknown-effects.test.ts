@@ -45,11 +45,6 @@ const CASES: readonly { name: string; body: Body; options?: typeof TIMEOUT; end:
   { name: 'does so in a child', body: (flow) => flow.child('shipping', null), end: 'failed' },
   { name: 'does so in a grandchild', body: (flow) => flow.child('fulfilment', null), end: 'failed' },
   { name: 'does so in a scope', body: (flow, shop) => flow.scope('send', () => ship(flow, shop)), end: 'failed' },
-  {
-    name: 'does so before a cleanup',
-    body: (flow, shop) => withCleanup(ship(flow, shop), () => flow.step('unlock', () => null)),
-    end: 'failed',
-  },
   { name: 'is stopped by the timeout', body: ship, options: TIMEOUT, end: 'cancelled' },
   { name: 'hangs in its first attempt until the timeout', body: shipOr(hang), options: TIMEOUT, end: 'cancelled' },
   {
@@ -236,6 +231,42 @@ describe('a retry that goes forward', () => {
     await handle().retry();
 
     expect(await format()).toBe(each.format);
+  });
+
+  it.each<{ name: string; body: Body }>([
+    { name: 'a step', body: ship },
+    { name: "a child's step", body: (flow) => flow.child('shipping', null) },
+  ])('from $name asks again before a cancellation refunds the order', async ({ body }) => {
+    const { shop, handle, statusAfter, question, replay } = await startShipping(body);
+    await statusAfter(minutes(15));
+    await handle().retry();
+
+    await handle().cancel();
+
+    expect(await statusAfter(minutes(1))).toBe('stuck');
+    expect(await question()).toContain(`idempotency key ${shop.keyOf('ship')}.`);
+    expect(shop.effects).toEqual(['charge', 'ship']);
+    await replay();
+  });
+
+  it('is refused after a cleanup, without the advice to set `from`', async () => {
+    const { shop, fleet, handle, statusAfter } = await startShipping((flow, each) =>
+      withCleanup(ship(flow, each), () => flow.step('unlock', () => null)),
+    );
+    await statusAfter(minutes(15));
+
+    await expect(handle().retry()).rejects.toThrow(/step "unlock" has finished\. To give up the run, [^"]*$/);
+    await fleet.workflows.markFailed('order', 'A', { all: true });
+
+    expect(await statusAfter(seconds(5))).toBe('failed');
+    expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
+  });
+
+  it('has no fork as an alternative, which would ship with a new key', async () => {
+    const { handle, statusAfter } = await startShipping(ship);
+    await statusAfter(minutes(15));
+
+    await expect(handle().fork({ id: 'B' })).rejects.toThrow('is stuck, so it and its fork would both run');
   });
 
   it('is refused with `from`, which would change the key', async () => {

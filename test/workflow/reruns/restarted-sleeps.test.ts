@@ -1,10 +1,10 @@
-// A retry keeps the due time of the sleep in which its run was stopped, unless other work is open or runs again.
+// A retry restarts the sleep in which its run was stopped.
 import { days, poison } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, signalOn, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
+import { define } from '../../support/workflow/fleet-tools.js';
 
 type Period = (flow: ExtendedFlow, today: () => number) => Promise<unknown>;
 
@@ -34,7 +34,7 @@ const sleep30 = (flow: ExtendedFlow) => flow.sleep('period', days(30));
 const billWithRefund = (flow: ExtendedFlow) => flow.step('bill', () => 1, { compensate: () => 0 });
 const billAndSleep: Period = (flow) => bill(flow).then(() => sleep30(flow));
 
-const KEPT: Record<string, Period> = {
+const RESTARTED: Record<string, Period> = {
   'is the first operation': sleep30,
   'follows a step': billAndSleep,
   'began beside a step that has finished': (flow) => Promise.all([sleep30(flow), bill(flow)]),
@@ -44,20 +44,8 @@ const KEPT: Record<string, Period> = {
   },
   'began beside a step whose failure was handled': (flow) =>
     Promise.all([sleep30(flow), flow.step('notify', () => poison('no address')).catch(() => undefined)]),
-  'is followed by a cleanup': (flow) =>
-    withCleanup(sleep30(flow), () => flow.step('unlock', () => 1, { onCancel: 'finish' })),
   'belongs to a child': (flow) => flow.child('period', null),
   'belongs to a grandchild that follows a step': (flow) => bill(flow).then(() => flow.child('plan', null)),
-};
-
-it.each(Object.entries(KEPT))('a retry keeps a sleep that %s', async (_, period) => {
-  const { test, renewalDay } = await stopOnDay29(period);
-  await test.retry('membership', 'a');
-
-  expect(await renewalDay()).toBe('30');
-});
-
-const RESTARTED: Record<string, Period> = {
   'follows a refunded step': (flow) => billWithRefund(flow).then(() => sleep30(flow)),
   'began beside a refunded step': (flow) => Promise.all([sleep30(flow), billWithRefund(flow)]),
   'belongs to a child that follows a refunded step': (flow) =>
@@ -165,15 +153,15 @@ it.each(['bill', 'period'])('a retry from "%s" restarts the sleep of a child', a
   expect(await renewalDay()).toBe('59');
 });
 
-it('a sleep that became due after its termination ends with the retry', async () => {
+it('a sleep that became due after its termination starts again too', async () => {
   const { test, renewalDay } = await stopOnDay29(billAndSleep, 'terminate');
   await test.advanceBy(days(5));
   await test.retry('membership', 'a');
 
-  expect(await renewalDay()).toBe('34');
+  expect(await renewalDay()).toBe('64');
 });
 
-it.each([false, true])('a second retry keeps the sleep too (the first was paused: %s)', async (isPaused) => {
+it.each([false, true])('a second retry restarts the sleep too (the first was paused: %s)', async (isPaused) => {
   const { test, handle, renewalDay } = await stopOnDay29(billAndSleep);
   if (isPaused) await test.workflows.pauseType('membership');
   await test.retry('membership', 'a');
@@ -182,5 +170,5 @@ it.each([false, true])('a second retry keeps the sleep too (the first was paused
   await test.workflows.resumeType('membership');
   await test.retry('membership', 'a');
 
-  expect(await renewalDay()).toBe('30');
+  expect(await renewalDay()).toBe('59');
 });
