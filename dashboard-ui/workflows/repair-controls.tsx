@@ -98,7 +98,14 @@ export function ForkSignals({ name, id, from, keepFinished = false }: Rerun): VN
           Deliver the signals that this workflow received after that step
         </label>
       )}
-      <RepeatWarning action="fork" name={name} id={id} from={from} keepFinished={keepFinished} withSignals={withSignals} />
+      <RepeatWarning
+        action="fork"
+        name={name}
+        id={id}
+        from={from}
+        keepFinished={keepFinished}
+        withSignals={withSignals}
+      />
     </>
   );
 }

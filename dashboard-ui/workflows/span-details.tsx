@@ -52,7 +52,9 @@ export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
           ['Heartbeat', heartbeatMs && <Time ms={heartbeatMs} />],
         ]}
       />
-      {STARTING_POINTS.includes(kind) && row.at !== undefined && workflow.endedMs !== undefined && <RunAgain workflow={workflow} row={row} />}
+      {STARTING_POINTS.includes(kind) && row.at !== undefined && workflow.endedMs !== undefined && (
+        <RunAgain workflow={workflow} row={row} />
+      )}
       <Loaded poll={poll}>
         {(span) => <Outcome span={span} resultLabel={kind === 'signal' ? 'Payload' : 'Result'} />}
       </Loaded>

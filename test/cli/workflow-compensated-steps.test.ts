@@ -1,5 +1,5 @@
 // What `retry` and `retry-all` say about compensated steps.
-import { seconds } from 'pulsework';
+import { poison, seconds } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { running, startFleet } from '../stories/support/story.js';
@@ -24,7 +24,11 @@ afterAll(() => dev.close());
 async function failedOrders(names = ['order', 'plain', 'parent', 'free']) {
   const shop = new PayingShop();
   const definitions = [
-    shop.order,
+    define('order', async (flow) => {
+      const fulfil = () => shop.pay(flow, 'charge').then(() => Promise.reject(flow.failure('unknown country')));
+      await flow.scope('fulfil', fulfil).catch(() => shop.pay(flow, 'reserve'));
+      await flow.step('ship', () => poison('closed'));
+    }),
     define('plain', async (flow) => {
       await shop.pay(flow, 'charge');
       throw flow.failure('no stock');
@@ -71,14 +75,12 @@ it.each([
   expect(stderr.includes(REPEATS)).toBe(name === 'plain');
 });
 
-it('the question offers the step that a scope has compensated', async () => {
+it('the question names the step that a scope has compensated', async () => {
   const { run } = await failedOrders();
 
   const { stderr } = await run('retry order a', { tty: true, stdin: 'n\n' });
 
-  expect(stderr).toContain(
-    `${REPEATS} step "reserve".\n${KEEPS}\nRetry anyway?\n  1) Retry from step "charge" instead`,
-  );
+  expect(stderr).toContain(`${REPEATS} step "reserve".\n${KEEPS}\nRetry anyway?`);
 });
 
 it('a dry run names the repeated and the kept steps', async () => {

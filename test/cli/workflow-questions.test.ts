@@ -40,7 +40,6 @@ it.each([
   ['cancel order open --terminate --children', 'Terminate workflow "order" "open" and its attached children?'],
   ['cancel-all order', 'Cancel 1 workflow?'],
   ['delete-all --attribute customer=done', 'Delete 1 workflow?'],
-  ['retry video v --fork v2 --from render', 'Fork anyway?'],
 ])('`%s` asks "%s", and changes nothing after a no', async (line, question) => {
   const { fleet, run } = await shop();
   const before = await fleet.workflows.list({});
@@ -82,7 +81,7 @@ it('`retry --dry-run` previews the fork of a completed workflow, but not its ret
   });
   expect(await run('retry order done --dry-run')).toMatchObject({
     code: 1,
-    stderr: 'error: a completed workflow cannot be retried\n',
+    stderr: expect.stringContaining('so fork it instead'),
   });
 });
 
@@ -100,8 +99,9 @@ it('`cancel-all --yes` reports how many workflows it has reached', async () => {
 
 it('`retry` stops if the workflow is replaced while the operator reads the warning', async () => {
   const { fleet, setup } = await shop();
+  await fleet.workflows.fork('video', 'v', { id: 'copy', from: 'render' });
   const stdin = new PassThrough();
-  const command = startCli(['workflows', 'retry', 'video', 'v'], { ...setup, tty: true, stdin });
+  const command = startCli(['workflows', 'retry', 'video', 'v', '--from', 'render'], { ...setup, tty: true, stdin });
   await expect.poll(() => command.output.stderr).toContain('Retry anyway?');
   await fleet.workflows.handle('video', 'v').delete();
   await fleet.workflows.start('video', { id: 'v', input: 'render' });

@@ -77,15 +77,9 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
         flow.child('part', 'wait', { compensate: () => 0 }),
         flow.sleep('rest', 100).then(() => refuse(flow, 'ship')),
       ]),
-    'held-cleanup': (flow) =>
-      withCleanup(flow.signal('packed'), () =>
-        flow.step('unlock', timeOut, { ...twice, onCancel: 'finish', onExhausted: 'hold' }),
-      ),
-    refund: (flow) =>
-      flow.step('charge', () => 1, { compensate: () => poison('down') }).then(() => flow.signal('paid')),
   };
   const { clock, workflows, run } = await open({ ...cancelled, ...others }, { wait: (flow) => flow.signal('packed') });
-  for (const id of [...Object.keys(cancelled), 'refund', 'held-cleanup']) await workflows.cancel('order', id);
+  for (const id of Object.keys(cancelled)) await workflows.cancel('order', id);
   await clock.advanceBy(2_000);
   const leftOut = Object.keys(cancelled).toSorted();
   const idsOf = (list: readonly { id: string }[] = []) => list.map(({ id }) => id).toSorted();
@@ -102,7 +96,7 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
   );
   expect(await run('retry-all order --yes')).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('Retried 5 workflows.'),
+    stdout: expect.stringContaining('Retried 3 workflows.'),
     stderr: expect.stringContaining('Left out cleanup: it was cancelled.'),
   });
   expect(idsOf(await workflows.list({ name: 'order', status: 'failed' }))).toEqual(leftOut);
@@ -177,7 +171,7 @@ it('retry-all names all cancelled children behind an error of the parent, except
   expect(revivedChildren((await run('retry-all order --dry-run')).stderr)).toEqual(['c-1', 'c-2']);
 });
 
-it('retry-all names a terminated child, also after its deletion, and one that was cancelled in its own retry', async () => {
+it('retry-all names a terminated child, one that was cancelled in its own retry, and refuses a deleted one', async () => {
   let isBroken = true;
   const child = (plan: string, id: string) => (flow: ExtendedFlow) => flow.child('part', plan, { id });
   const { clock, workflows, run } = await open(
@@ -195,7 +189,9 @@ it('retry-all names a terminated child, also after its deletion, and one that wa
   await workflows.cancel('part', 'c-3');
   await clock.advanceBy(1_000);
 
-  expect(revivedChildren((await run('retry-all order --dry-run')).stderr)).toEqual(['c-1', 'c-2', 'c-3']);
+  const { stderr } = await run('retry-all order --dry-run');
+  expect(revivedChildren(stderr)).toEqual(['c-1', 'c-3']);
+  expect(stderr).toContain('"c-2" may have finished steps, but its history is gone');
 });
 
 it('retry-all warns of a fork after a long list of cancelled children', async () => {
@@ -209,7 +205,7 @@ it('retry-all warns of a fork after a long list of cancelled children', async ()
   await workflows.handle('order', 'a').fork({ id: 'copy' });
   await clock.advanceBy(1_000);
 
-  const { stderr } = await run('retry-all order --dry-run');
+  const { stderr } = await run('retry-all order --from 4 --dry-run');
   expect(revivedChildren(stderr)).toContain('c-1');
   expect(stderr).toContain('so the work may be done twice');
 });
@@ -239,7 +235,7 @@ it('retry-all selects a run that was cancelled before its last retry', async () 
   expect((await run('retry-all order --yes --json')).json()).toEqual([{ completed: 1, skipped: [], hasMore: false }]);
 });
 
-it('a preview names each step that may have charged and gets a new key', async () => {
+it('a preview names each step that may have charged and that --from gives a new key', async () => {
   const charge = (flow: ExtendedFlow) => flow.step('charge', timeOut, twice);
   const remote = (input: string) => (flow: ExtendedFlow) => flow.step('charge', { topic: requests, input });
   const slow = (flow: ExtendedFlow) => flow.step('charge', timeOut, { redelivery: { backoff: fixedBackoff(60_000) } });
@@ -248,13 +244,12 @@ it('a preview names each step that may have charged and gets a new key', async (
     'dead-letter': remote('time out'),
     'in-child': (flow) => flow.child('part', 'charge', { id: 'c' }),
     cancelled: slow,
+    terminated: slow,
   };
   const safe: Plans = {
     refused: (flow) => refuse(flow, 'charge'),
     'refused-remotely': remote('refuse'),
-    held: (flow) => flow.step('charge', timeOut, { ...twice, onExhausted: 'hold' }),
     handled: (flow) => charge(flow).catch(() => flow.step('invoice', () => 1).then(() => refuse(flow, 'ship'))),
-    terminated: slow,
   };
   const { clock, workflows, run } = await open({ ...inDoubt, ...safe }, { charge });
   await workflows.cancel('order', 'cancelled');
@@ -262,7 +257,10 @@ it('a preview names each step that may have charged and gets a new key', async (
   await clock.advanceBy(60_000);
   const warned: string[] = [];
   for (const id of Object.keys({ ...inDoubt, ...safe })) {
-    const { code, stderr, stdout } = await run(`retry order ${id} --dry-run --json`);
+    expect((await run(`retry order ${id} --dry-run --json`)).json()).toEqual([{ name: 'order', id }]);
+    const { code, stderr, stdout } = await run(
+      `retry order ${id} --from ${id === 'handled' ? 'ship' : 0} --dry-run --json`,
+    );
     const { newKeys, ...rest } = JSON.parse(stdout) as { newKeys?: string };
     expect([code, rest, stderr.trim()]).toEqual([0, { name: 'order', id }, newKeys ?? '']);
     expect(await workflows.previewRetry('order', id)).toEqual([]);
@@ -271,9 +269,9 @@ it('a preview names each step that may have charged and gets a new key', async (
   expect(warned).toEqual(Object.keys(inDoubt));
 
   const warning = expect.stringMatching(/in-child: .*step "charge" of child "part" "c"/);
-  expect((await run('retry-all order --dry-run')).stderr).toEqual(warning);
+  expect((await run('retry-all order --from part --dry-run')).stderr).toEqual(warning);
   expect((await run('fork-all order --status failed --from part --dry-run')).stderr).toEqual(warning);
-  expect(await run('retry order exhausted', { tty: true })).toMatchObject({
+  expect(await run('retry order exhausted --from charge', { tty: true })).toMatchObject({
     code: 0,
     stderr: expect.stringContaining('new idempotency key'),
   });

@@ -1,8 +1,8 @@
 // `workflows retry` on a terminal, `workflows fork-all` and `workflows cancel --terminate --children`.
-import { PassThrough } from 'node:stream';
+import { poison } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { expect, test, type TestContext } from 'vitest';
-import { runCli, startCli, type CliSetup } from '../support/fixtures/run-cli.js';
+import { runCli, type CliSetup } from '../support/fixtures/run-cli.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
 import { openShop } from '../support/workflow/dashboard-shop.js';
 import { define } from '../support/workflow/fleet-tools.js';
@@ -11,11 +11,17 @@ import { storeWith } from '../support/workflow/store-with.js';
 
 const waiting = define('waiting', (flow) => flow.child('approval', 'never', { id: 'c' }));
 
+const packed = define('packed', async (flow) => {
+  await flow.step('charge', () => 1, { compensate: () => 0 });
+  const parcel = await flow.step('pack', () => `packed in run ${flow.run}`);
+  return flow.step('ship', () => (flow.run === 1 ? poison('closed') : parcel));
+});
+
 async function open(context: TestContext) {
   const broker = await startDevBroker();
   context.onTestFinished(() => broker.close());
   const { world, definitions: repaired } = createRepairShop();
-  const definitions = [...repaired, waiting];
+  const definitions = [...repaired, waiting, packed];
   const shop = await openShop(context, { transport: wire({ serviceUrl: broker.serviceUrl }), definitions });
   const store = storeWith(shop.store, { name: 'shared', close: async () => undefined });
   const setup = { env: { PULSAR_URL: broker.serviceUrl }, config: { workflows: { store, definitions } } };
@@ -23,37 +29,49 @@ async function open(context: TestContext) {
   return { ...shop, world, setup, run };
 }
 
-test('on a terminal, a retry shows the harm and starts from the step that the operator chooses', async (context) => {
-  const { workflows, reaches, world, setup, run } = await open(context);
+test('a refusal stops a retry and its dry run, and --from repeats the work', async (context) => {
+  const { workflows, reaches, world, run } = await open(context);
   const handle = await workflows.start('video', { id: 'a', input: 'render' });
   await reaches('video', 'a', 'failed');
   world.isFixed = true;
-  for (const line of ['retry video a', 'retry video a --from render']) {
-    expect(await run(line, { tty: true, stdin: '\n' })).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/has undone.*2\) Retry from step "create server".*nothing was changed/s),
-    });
+  const stderr = expect.stringMatching(/step "delete server" has finished.*\(--from\), or to an earlier step/);
+  for (const command of ['retry video a', 'retry video a --fork b', 'retry-all video']) {
+    for (const flags of ['--dry-run', '--yes', '--yes --keep-finished']) {
+      expect(await run(`${command} ${flags}`)).toMatchObject({ code: 1, stderr });
+    }
+  }
+  expect((await run('retry video a --from 0 --keep-finished')).code).toBe(2);
+  expect((await run('retry video a --from 0 --dry-run')).stdout).toContain('may run again (2)');
+
+  expect((await run('retry-all video --from 0 --yes')).code).toBe(0);
+
+  expect([await handle.result(), world.servers.size]).toEqual(['rendered', 0]);
+});
+
+test('--keep-finished keeps the work after a refunded step, singly and in bulk', async (context) => {
+  const { workflows, reaches, run } = await open(context);
+  for (const id of ['a', 'b']) {
+    await workflows.start('packed', { id, input: null });
+    await reaches('packed', id, 'failed');
+  }
+  expect(await run('retry packed a')).toMatchObject({ code: 1, stderr: expect.stringContaining('--keep-finished') });
+
+  for (const line of ['retry packed a --dry-run', 'retry packed a --wait', 'retry-all packed --yes']) {
+    expect(await run(`${line} --keep-finished`)).toMatchObject({ code: 0 });
   }
 
-  const stdin = new PassThrough();
-  const { output, done } = startCli(['workflows', 'retry', 'video', 'a'], { ...setup, tty: true, stdin });
-  stdin.write('2\n');
-  await expect.poll(() => output.stderr).toMatch(/may run again \(2\).*Retry from step "create server"\?/s);
-  stdin.write('y\n');
-
-  expect((await done).code).toBe(0);
-  expect([await handle.result(), world.servers.size]).toEqual(['rendered', 0]);
+  for (const id of ['a', 'b']) expect(await workflows.handle('packed', id).result()).toBe('packed in run 1');
 });
 
 test('a script, or --yes, retries with a warning and no question', async (context) => {
   const { workflows, reaches, run } = await open(context);
   await workflows.start('video', { id: 'a', input: 'render' });
   await reaches('video', 'a', 'failed');
-  await workflows.fork('video', 'a', { id: 'b' });
+  await workflows.fork('video', 'a', { id: 'b', from: 'render' });
   const warned = { code: 0, stderr: expect.stringContaining('Its fork "b"') };
-  expect(await run('retry video a')).toMatchObject(warned);
+  expect(await run('retry video a --from render')).toMatchObject(warned);
   await reaches('video', 'a', 'failed');
-  expect(await run('retry video a --yes', { tty: true })).toMatchObject(warned);
+  expect(await run('retry video a --from render --yes', { tty: true })).toMatchObject(warned);
 });
 
 test('fork-all repairs each completed workflow once, with its own signals', async (context) => {

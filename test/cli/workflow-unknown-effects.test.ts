@@ -235,7 +235,7 @@ describe('`retry` of a waiting rollback', () => {
     expect(await stateOf('undone')).toEqual(['stuck', 'charge', 'ship', 'insure', 'uninsure']);
   });
 
-  it('in bulk resumes a held step too, and leaves out a cancelled order', async () => {
+  it('in bulk skips a held step, and leaves out a cancelled order', async () => {
     const { fleet, run, settle, stateOf } = await withOrders('silent', 'plain-1', 'plain-2', 'held', 'nested');
     await fleet.workflows.cancel('order', 'plain-2');
     await settle();
@@ -244,9 +244,10 @@ describe('`retry` of a waiting rollback', () => {
     const { code, stderr } = await run('retry-all order --status stuck --yes');
 
     await settle();
-    expect(code).toBe(0);
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/Skipped: .*"held" is stuck.*resume it instead/)]);
     expect(stderr).toContain('Left out plain-2: it was cancelled.');
-    for (const id of ['plain-1', 'held', 'nested']) expect(await stateOf(id)).toEqual(['completed', 'charge', 'ship']);
+    for (const id of ['plain-1', 'nested']) expect(await stateOf(id)).toEqual(['completed', 'charge', 'ship']);
+    expect((await stateOf('held'))[0]).toBe('stuck');
     expect(await stateOf('plain-2')).toEqual(['stuck', 'charge', 'ship']);
   });
 });

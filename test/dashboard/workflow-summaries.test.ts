@@ -54,7 +54,7 @@ it('the overview blames only the type that has failed, and a warning names the k
   expect((await callApi<Overview>(board, 'overview')).body.attention).toMatchObject([
     { title: 'refund: 1 failed workflow', cause: expect.stringContaining('no funds') },
   ]);
-  expect(await repeats('action=retry')).toEqual({ saferStarts: [] });
+  expect(await repeats('action=retry')).toEqual({});
   for (const action of ['retry', 'fork']) {
     expect(await repeats(`action=${action}&from=approved`)).toMatchObject({
       warning: expect.stringContaining(`The ${action} would wait again for`),

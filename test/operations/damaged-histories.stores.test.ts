@@ -250,7 +250,8 @@ onRealStores(
       message: expect.stringMatching(/child "item" "of-a" is damaged.*pulsework workflows purge/),
     });
     expect(await run('purge item of-a --yes')).toMatchObject({ code: 0 });
-    expect(await run('retry order a --yes')).toMatchObject({ code: 0, stderr: expect.stringContaining('is gone') });
+    expect(await run('retry order a --yes')).toMatchObject({ code: 1, stderr: expect.stringContaining('is gone') });
+    expect(await run('retry order a --from item --yes')).toMatchObject({ code: 0 });
   },
 );
 
@@ -267,38 +268,22 @@ onRealStores('`fork-all` and a fork copy the parent of a damaged child', async (
   await damage('of-a');
 
   expect(await run('fork-all order --status failed --from begin --yes')).toMatchObject({ code: 0 });
-  expect(await run('retry order a --fork copy --yes')).toMatchObject({ code: 0 });
+  expect((await run('retry order a --fork copy --yes')).stderr).toContain('its history cannot be read');
+  expect(await run('retry order a --fork copy --from item --yes')).toMatchObject({ code: 0 });
   for (const id of ['a-fork', 'b-fork', 'copy']) expect(await statusOf('order', id)).toBeDefined();
 });
 
-onRealStores('a retry warns if the list of forks is damaged', async ({ workflows, start, damage, run }) => {
+onRealStores('a retry needs --from if the list of forks is damaged', async ({ workflows, start, damage, run }) => {
   await start('item', 'a', 'fails');
   await workflows.fork('item', 'a', { id: 'copy' });
   // The list is in an internal record with the same id.
   await damage('a', 'event', `name <> 'item'`);
 
   expect(await run('retry item a --dry-run')).toMatchObject({ code: 1 });
-  expect(await run('retry item a --yes')).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining('its forks cannot be read'),
-  });
+  const stderr = expect.stringContaining('its forks cannot be read');
+  expect(await run('retry item a --yes')).toMatchObject({ code: 1, stderr });
+  expect(await run('retry item a --from 0 --yes')).toMatchObject({ code: 0, stderr });
 });
-
-onRealStores(
-  'the preview for a stuck run fails if its list of forks is damaged',
-  async ({ workflows, damage, run, statusOf }) => {
-    await workflows.start('held', { id: 'a', input: null });
-    await eventually(() => statusOf('held', 'a')).toBe('stuck');
-    await workflows.fork('held', 'a', { id: 'copy' });
-    await damage('a', 'event', `name <> 'held'`);
-
-    expect(await run('retry held a --dry-run')).toMatchObject({
-      code: 1,
-      stdout: expect.stringContaining('its forks cannot be read'),
-    });
-    expect(JSON.stringify(await run('retry-all held --status stuck --dry-run'))).toContain('its forks cannot be read');
-  },
-);
 
 const DELETE_ALL = 'delete-all order --until 2999-01-01T00:00Z --yes';
 

@@ -98,7 +98,7 @@ it('a deletion by age spares the newer fork of an old child, and takes an old fo
   const operations = new WorkflowOperations(fleet.worker(1).runtime);
   const forkChild = async (id: string) => {
     await fleet.advanceBy(seconds(5));
-    await fleet.workflows.fork('child', 'a', { id });
+    await fleet.workflows.fork('child', 'a', { id, ...(id === 'new' && { from: 'end', withSignals: true }) });
     await fleet.advanceBy(seconds(5));
   };
   for (const name of ['parent', 'child']) await fleet.workflows.signal(name, 'a', 'end', null);

@@ -144,7 +144,7 @@ describe('the retry of a parent', () => {
     { name: 'child', parent: 'month', isReused: false },
     { name: 'grandchild', parent: 'year', isReused: false },
     { name: 'child whose id another run has taken', parent: 'month', isReused: true },
-  ])('names a deleted $name in its preview and in the log', async ({ parent, isReused }) => {
+  ])('is refused for a deleted $name', async ({ parent, isReused }) => {
     const fleet = await start();
     await startAll(fleet, parent, 'a');
     expect(await fleet.workflows.previewRetry(parent, 'a')).toEqual([]);
@@ -152,9 +152,8 @@ describe('the retry of a parent', () => {
     if (isReused) await startAll(fleet, 'payout', 'P');
 
     expect(await fleet.workflows.previewRetry(parent, 'a')).toEqual([PAYOUT]);
-    expect((await select(fleet, parent)).workflows).toMatchObject([{ repeats: expect.stringContaining('payout') }]);
-    await fleet.workflows.retry(parent, 'a');
-    expect(logged(fleet, 'whose history is gone')).toMatchObject([{ workflow: parent, children: [PAYOUT] }]);
+    expect(await select(fleet, parent)).toMatchObject({ workflows: [], refused: [{ reason: PAYOUT }] });
+    await expect(fleet.workflows.retry(parent, 'a')).rejects.toThrow('but its history is gone');
   });
 
   it.each(['invalid', 'taken'])('names no child whose start was rejected as %s', async (id) => {

@@ -86,7 +86,12 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
   const { verb, past, none } = WORDING_BY_BULK_ACTION[action];
   const operations = await openWorkflowOperations(cli);
   const finder = createStepsAtRiskFinder(operations, flags);
-  const filter = { ...filterOf(name, flags), includesCrashing: flags.includeCrashing, force: flags.force, choice: choiceOf(flags) };
+  const filter = {
+    ...filterOf(name, flags),
+    includesCrashing: flags.includeCrashing,
+    force: flags.force,
+    choice: choiceOf(flags),
+  };
   const selection = await selectWorkflows(operations, action, filter, MAX_SELECTED_WORKFLOWS, finder);
   const { workflows, hasMore, refused, mayMissForks, leftOutCancelled, leftOut } = selection;
   // A selected parent also lists the steps of its selected children.

@@ -39,15 +39,13 @@ export async function readRerunWarning(
   request: RerunRequest,
 ): Promise<RedactedWarning> {
   const { redact } = await cli.loadWorkflowsConfig();
-  const { text, newKeys, isSurprising, hasDamage, compensated } = await describeRerun(
-    client,
-    record,
-    request,
-  ).catch((error: unknown) => {
-    // A refusal names steps, as the warnings do.
-    if (error instanceof WorkflowError) error.message = redactText(error.message, redact);
-    throw error;
-  });
+  const { text, newKeys, isSurprising, hasDamage, compensated } = await describeRerun(client, record, request).catch(
+    (error: unknown) => {
+      // A refusal names steps, as the warnings do.
+      if (error instanceof WorkflowError) error.message = redactText(error.message, redact);
+      throw error;
+    },
+  );
   const restart = describeRestart([compensated]);
   return {
     restart: restart && redactText(restart, redact),

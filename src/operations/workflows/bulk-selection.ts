@@ -15,7 +15,13 @@ import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isBlockedForCrashes } from '../../workflow/records/crash-counts.js';
 import type { RerunChoice } from '../../workflow/rerun/rerun-request.js';
 import { canRetry, checkActionApplies, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
-import { RESUMABLE_STATUSES, skipReasonOf, type AcceptedRisks, type BulkAction, type BulkResult } from './bulk-actions.js';
+import {
+  RESUMABLE_STATUSES,
+  skipReasonOf,
+  type AcceptedRisks,
+  type BulkAction,
+  type BulkResult,
+} from './bulk-actions.js';
 import type { WorkflowOperations, WorkflowSearch } from './workflow-operations.js';
 import {
   describeCancelledChildren,
@@ -274,7 +280,9 @@ async function withRepeats(
   const { name, id, from, keepFinished } = workflow;
   const request = { kind: 'retry', from, keepFinished } as const;
   // The action reports a workflow that cannot be read.
-  const warning = await describeRerun(operations.clientFor(name), workflow, request, memo).catch(ignoreDamagedOrUnreadable);
+  const warning = await describeRerun(operations.clientFor(name), workflow, request, memo).catch(
+    ignoreDamagedOrUnreadable,
+  );
   const unrecorded = from === undefined ? forks.get(workflowKeyString(workflow)) : undefined;
   if (unrecorded !== undefined) {
     const remedy = 'To do that work a second time, set "from" (--from)';

@@ -21,12 +21,17 @@ const ALTERNATIVE_TO_RETRY = {
   running: 'use retryNow() or "pulsework workflows run-retries" for a step that waits for its next attempt',
 } as const;
 
+interface CheckOptions {
+  readonly memo?: ReadMemo | undefined;
+  readonly isDryRun?: boolean | undefined;
+}
+
 /** @throws WorkflowError ILLEGAL_STATE, or WORKFLOW_NOT_FOUND if the journal does not have `from` */
 export async function checkRerun(
   host: ClientHost,
   source: WorkflowSnapshot,
   request: RerunRequest,
-  memo: ReadMemo = new ReadMemo(),
+  { memo = new ReadMemo(), isDryRun = false }: CheckOptions = {},
 ): Promise<RerunPreview> {
   const { name, id, status } = source.record;
   const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
@@ -36,11 +41,12 @@ export async function checkRerun(
   } else if (!hasEnded(status)) {
     throw reject(`is ${status}, so it and its fork would both run the remaining steps; cancel or terminate it first`);
   }
-  const preview = await previewRerun(host, source, request, memo);
+  const reader = createFamilyReader(host, memo);
+  const preview = await previewRerun(host, source, request, { ...reader, readsRepeats: isDryRun });
   const { standing } = preview;
   const forks = findStandingForks(preview, request);
   if (standing.length > 0 || forks.length > 0) {
-    throw reject(await describeRefusal(createFamilyReader(host, memo), source, request, { standing, forks }));
+    throw reject(await describeRefusal(reader, source, request, { standing, forks }));
   }
   const isRestarted = request.kind === 'retry' && hasEnded(status);
   const overlap = isRestarted ? await findForbiddenOverlap(host.records.quiet, source.record) : undefined;
@@ -82,5 +88,9 @@ function findStandingForks({ forks, hasUnreadableForks }: RerunPreview, request:
   if (hasUnreadableForks) return [{ subject: 'its forks', state: 'cannot be read', at: Infinity }];
   // An earlier call for the same fork may have stored only its link.
   const others = forks.filter(({ id }) => id !== request.id);
-  return others.map(({ id, status }) => ({ subject: `fork ${JSON.stringify(id)}`, state: `is ${status}`, at: Infinity }));
+  return others.map(({ id, status }) => ({
+    subject: `fork ${JSON.stringify(id)}`,
+    state: `is ${status}`,
+    at: Infinity,
+  }));
 }

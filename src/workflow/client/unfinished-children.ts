@@ -50,7 +50,7 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
 function damagedChildError(workflow: WorkflowKey, child: WorkflowKey, cause: Error): PulseworkError {
   const problem = `workflow ${describeKey(workflow)} cannot be retried, because the history of its child ${describeKey(child)} is damaged`;
   const remedy =
-    'remove the child with "pulsework workflows purge", which runs no compensations; the retry then repeats all its steps with new idempotency keys';
+    'remove the child with "pulsework workflows purge", which runs no compensations; a retry with "from" then repeats all its steps with new idempotency keys';
   return new PulseworkError('STORE_FAILED', `${problem}; ${remedy}`, { cause });
 }
 

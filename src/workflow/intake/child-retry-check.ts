@@ -25,7 +25,12 @@ export async function refuseChildRetry(
   if (standing.length === 0) return undefined;
   const message = `workflow ${describeKey(child.record)} has work that may still stand: ${listStandingWork(standing)}. Retry it before its parent`;
   const error = new WorkflowError('WORKFLOW_FAILED', message, { workflow: { name, id } });
-  logger.error('child workflow could not be retried', { workflow: name, id, parent: describeKey(command.parent), error });
+  logger.error('child workflow could not be retried', {
+    workflow: name,
+    id,
+    parent: describeKey(command.parent),
+    error,
+  });
   // The parent's rollback must still ask about the work that the child has left.
   const leftWork = child.journal.findLast((entry) => entry.kind === 'ended')?.leftWork;
   return replyToParent(command, 'refused', { error: toRedactedJournalError(error, redact), ...leftWork });

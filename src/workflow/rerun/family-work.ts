@@ -17,6 +17,8 @@ export interface ChildWork extends OwnWork, Pick<WorkflowRecord, 'parent' | 'sta
 export interface FamilyReader {
   /** The workflow types that are known to be in this store. */
   readonly names: readonly string[];
+  /** Whether to read the children that `from` repeats, whose work only a dry run needs. @default false */
+  readonly readsRepeats?: boolean | undefined;
   /** @returns the result of `summarizeChild` */
   readChild(child: OpenChild): Promise<ChildWork | undefined>;
 }
@@ -49,6 +51,7 @@ export async function findFamilyWork(
   const standing: FamilyWork[] = [...own.standing];
   const family = new Map<string, Descendant>();
   for (const child of own.children) {
+    if (reader.readsRepeats !== true && child.at >= (cut.point.firstRerunCommand ?? Infinity)) continue;
     family.set(workflowKeyString(child.key), { ...child, parent: run.record, isInResumedChild: child.resumes });
   }
   for (const child of family.values()) {

@@ -65,7 +65,7 @@ async function findCoveringStart(
 ): Promise<CommandEntry | undefined> {
   const starts = run.journal.filter(isCommandEntry).filter(({ command }) => command !== 'compensate');
   let limit = findFailurePoint(run, undefined).causes.reduce((least, at) => Math.min(least, at), Infinity);
-  for (let left = standing; ; ) {
+  for (let left = standing; ;) {
     const latest = left.reduce((least, { at }) => Math.min(least, at), limit);
     const start = starts.findLast(({ at }) => at <= latest);
     if (start === undefined) return undefined;

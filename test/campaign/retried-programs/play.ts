@@ -70,7 +70,11 @@ class Incident {
     const order = await this.#order();
     if (order.status === 'completed') this.#audit(order.result as OrderResult);
     else if (this.#verdict !== 'refused') violations.add(`the order is ${order.status}: ${order.error?.message}`);
-    return { verdict: violations.size > 0 ? 'wrong' : this.#verdict, violations: [...violations], events: this.#events };
+    return {
+      verdict: violations.size > 0 ? 'wrong' : this.#verdict,
+      violations: [...violations],
+      events: this.#events,
+    };
   }
 
   /** Sends the signals, the update and the stop of a run at their times. Each signal is sent once for all runs. */

@@ -12,7 +12,7 @@ import {
 } from 'pulsework/workflow';
 import { z } from 'zod';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
-import type { Block, Program, Statement, Step } from './program.js';
+import { statementsOf, type Block, type Program, type Statement, type Step } from './program.js';
 import { Refused, type Call, type Provider } from './provider.js';
 
 type Keys = readonly string[];
@@ -45,7 +45,10 @@ export function remoteHandlers(provider: Provider): RuntimeOptions['handlers'] {
 }
 
 export function definitionsOf(program: Program, provider: Provider, isFixed: boolean): WorkflowsOptions['definitions'] {
-  const common = { version: 1, publishes: [CALLS], onStepExhausted: program.onStepExhausted };
+  const patches = {
+    current: statementsOf(program.body).flatMap(({ kind, name }) => (isFixed && kind === 'patch' ? name : [])),
+  };
+  const common = { version: 1, patches, publishes: [CALLS], onStepExhausted: program.onStepExhausted };
   const order = defineWorkflow({
     ...common,
     name: 'order',

@@ -98,7 +98,11 @@ function definitionOf(lanes: readonly Task[][], sharesNames: boolean) {
     for (const task of tasks) {
       const compensate = task.isUndoable ? ({ key }: { key: string }) => task.applied.delete(key) : undefined;
       labels.push(
-        (await flow.step(sharesNames ? 'task' : task.label, ({ idempotencyKey }) => perform(task, idempotencyKey), { compensate })).label,
+        (
+          await flow.step(sharesNames ? 'task' : task.label, ({ idempotencyKey }) => perform(task, idempotencyKey), {
+            compensate,
+          })
+        ).label,
       );
     }
     return labels;
@@ -138,7 +142,12 @@ function ignoreRefusal(error: unknown): undefined {
   if (!String(error).includes('has work that may still stand')) throw error;
 }
 
-async function drive(client: WorkflowClient, lanes: readonly Task[][], sharesNames: boolean, random: () => number): Promise<void> {
+async function drive(
+  client: WorkflowClient,
+  lanes: readonly Task[][],
+  sharesNames: boolean,
+  random: () => number,
+): Promise<void> {
   const patient = { timeoutMs: hours(1) };
   let handle = await client.signalWithStart(contract, { id: 'A', input: 0, signal: 'go', payload: 7 });
   deepStrictEqual([await handle.update('add', 1, patient), await handle.update('add', 2, patient)], [1, 3]);
@@ -147,7 +156,10 @@ async function drive(client: WorkflowClient, lanes: readonly Task[][], sharesNam
     const next = await rerun(handle, random() >= 0.7);
     if (next === undefined) {
       ok(sharesNames, 'keepFinished was refused, although each step has its own name');
-      return deepStrictEqual(lanes.flat().filter(({ applied }) => applied.size > 1), []);
+      return deepStrictEqual(
+        lanes.flat().filter(({ applied }) => applied.size > 1),
+        [],
+      );
     }
     handle = next;
   }

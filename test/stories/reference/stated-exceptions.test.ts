@@ -168,7 +168,7 @@ it.each(['fail', 'hold'] as const)(
   },
 );
 
-it('a run that is terminated and retried on day 10 of a 14-day sleep sleeps for four more days', async () => {
+it('a run that is terminated and retried on day 10 of a 14-day sleep sleeps for 14 more days', async () => {
   const order = orderWith((flow) => flow.sleep('cooling-off', days(14)));
   await using test = await testWorkflow(order);
   await test.start('order', { id: 'A-1', input: null });
@@ -178,7 +178,7 @@ it('a run that is terminated and retried on day 10 of a 14-day sleep sleeps for 
 
   await test.workflows.handle('order', 'A-1').retry();
 
-  await test.advanceBy(days(4) - hours(1));
+  await test.advanceBy(days(14) - hours(1));
   expect(await test.workflows.describe('order', 'A-1')).toMatchObject({ status: 'running' });
   await test.advanceBy(hours(2));
   expect(await test.workflows.describe('order', 'A-1')).toMatchObject({ status: 'completed' });

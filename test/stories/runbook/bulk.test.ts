@@ -31,7 +31,7 @@ async function start(run: (flow: ExtendedFlow, input: unknown) => Promise<unknow
 
 it.each<[string, BulkAction, (flow: ExtendedFlow) => Promise<unknown>, object?]>([
   ['fail again', 'retry', (flow) => flow.step('ship', () => poison('closed'))],
-  ['are held again', 'retry', (flow) => flow.step('ship', () => retryAfter(10)), { onStepExhausted: 'hold' }],
+  ['are held again', 'resume', (flow) => flow.step('ship', () => retryAfter(10)), { onStepExhausted: 'hold' }],
   ['wait again', 'retry-now', (flow) => flow.step('ship', () => retryAfter(hours(1)))],
   ['are slow to clean up', 'cancel', (flow) => flow.signal('go').catch(() => flow.sleep('clean up', hours(1)))],
 ])('workflows that %s do not keep a repeated %s from the others', async (_, action, run, options) => {
@@ -42,6 +42,20 @@ it.each<[string, BulkAction, (flow: ExtendedFlow) => Promise<unknown>, object?]>
 
   expect(rounds.map(({ length }) => length)).toEqual([4, 4, 4]);
   expect(distinct(rounds.flat())).toEqual(JOBS);
+});
+
+it('refused workflows do not keep a repeated retry from the others', async () => {
+  const { startJobs, perform } = await start(async (flow, cleansUp) => {
+    try {
+      await flow.step('ship', () => poison('closed'));
+    } finally {
+      if (cleansUp === true) await flow.step('unlock', () => 1);
+    }
+  });
+  await startJobs(JOBS.slice(0, 6), true);
+  await startJobs(JOBS.slice(6));
+
+  expect((await perform('retry')).toSorted()).toEqual(JOBS.slice(6).toSorted());
 });
 
 it('a request to run the waiting steps that no worker has read is not repeated', async () => {

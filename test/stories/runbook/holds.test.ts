@@ -180,11 +180,13 @@ it('a pause holds a workflow whose running step is its last before continueAsNew
   expect(state.ran).toEqual(['a', 'b']);
 });
 
-it('the fork of a paused workflow runs, and the original stays paused', async () => {
+it('a paused workflow forks once it is terminated, and its fork is not paused', async () => {
   const { fleet, state } = await start((flow, { ran }) =>
     flow.sleep('wait', minutes(1)).then(() => flow.step('ship', () => ran.push(flow.id))),
   );
   await fleet.workflows.pause('job', 'a');
+  await expect(fleet.workflows.fork('job', 'a', { id: 'copy' })).rejects.toThrow('terminate it first');
+  await fleet.workflows.terminate('job', 'a');
   await fleet.workflows.fork('job', 'a', { id: 'copy' });
   await fleet.advanceBy(minutes(5));
 

@@ -98,13 +98,13 @@ it('a retry of a pool gives no item the result of another, and names the repeate
   });
   expect(await client.previewRetry('job', 'a')).toHaveLength(4);
   isBroken = false;
-  await client.retry('job', 'a');
+  await client.retry('job', 'a', { from: 'print' });
 
   expect(await later()).toMatchObject({ result: [0, 1, 2, 3, 4, 5] });
   expect(fleet.logs.map(({ message }) => message).join()).toMatch(/workflow failed.*may repeat finished work/);
 });
 
-it('a retry of a terminated stuck workflow runs the failed step, and names the step that was not undone', async () => {
+it('a retry of a terminated stuck workflow is refused until "from" repeats the step that was not undone', async () => {
   let isBroken = true;
   const { client, later } = await start(async (flow) => {
     await flow.step('charge', () => 1, { compensate: () => poison('not refundable') });
@@ -112,9 +112,9 @@ it('a retry of a terminated stuck workflow runs the failed step, and names the s
   });
   await client.terminate('job', 'a');
   await later();
-  expect(await client.previewRetry('job', 'a')).toEqual(['step "charge"']);
+  await expect(client.retry('job', 'a')).rejects.toThrow('step "charge" has an unfinished compensation');
   isBroken = false;
-  await client.retry('job', 'a');
+  await client.retry('job', 'a', { from: 'charge' });
 
   expect(await later()).toMatchObject({ result: 'shipped' });
 });
@@ -138,6 +138,7 @@ it('a fork receives unread and early signals', async () => {
   const { client, later } = await start(async (flow) => [await flow.signal('early'), await flow.signal('unread')]);
   await client.signal('job', 'a', 'unread', 2);
   await client.signal('job', 'b', 'early', 1);
+  await client.terminate('job', 'a');
   await client.fork('job', 'a', { id: 'b' });
 
   expect(await later('b')).toMatchObject({ result: [1, 2] });

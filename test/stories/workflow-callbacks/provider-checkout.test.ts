@@ -23,7 +23,7 @@ async function placeOrder() {
     warehouse,
     closedIds,
     report: (status: string) => fleet.publish('payment-events', { paymentId: currentId(), status }),
-    retry: () => fleet.workflows.handle('checkout', 'A-1').retry(),
+    retry: () => fleet.workflows.handle('checkout', 'A-1').retry({ from: 'payment' }),
     async statusAfter(ms: number) {
       await fleet.advanceBy(ms);
       return (await fleet.workflows.describe('checkout', 'A-1'))?.status;

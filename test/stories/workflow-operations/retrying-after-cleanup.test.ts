@@ -37,7 +37,9 @@ async function retryRender(end: 'failure' | 'cancellation' | 'later failure', fr
 }
 
 test.each(['failure', 'cancellation'] as const)('a retry is refused after the cleanup of a %s', async (end) => {
-  await expect(retryRender(end)).rejects.toThrow(/step "delete" has finished.*an earlier step that the work has undone/);
+  await expect(retryRender(end)).rejects.toThrow(
+    /step "delete" has finished.*an earlier step that the work has undone/,
+  );
 });
 
 test('a retry from the undone step acquires a new resource, as the refusal advises', async () => {

@@ -31,7 +31,11 @@ async function forkFailedRun() {
   async function select(id?: string) {
     await fleet.advanceBy(seconds(10));
     const operations = new WorkflowOperations(fleet.worker(1).runtime);
-    const { workflows, refused = [], mayMissForks } = await fleet.run(selectWorkflows(operations, 'retry', { name: 'ship', id }));
+    const {
+      workflows,
+      refused = [],
+      mayMissForks,
+    } = await fleet.run(selectWorkflows(operations, 'retry', { name: 'ship', id }));
     const selected = Object.fromEntries(workflows.map((each) => [each.id, each.repeats ?? 'no warning']));
     return { mayMissForks, ...selected, ...Object.fromEntries(refused.map((each) => [each.id, each.reason])) };
   }
@@ -40,9 +44,14 @@ async function forkFailedRun() {
 
 test('a bulk retry names the fork of a failed workflow', async () => {
   const { fork, select } = await forkFailedRun();
-  expect(await select()).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is running'), other: 'no warning' });
+  expect(await select()).toEqual({
+    forked: expect.stringContaining('may still stand: fork "copy" is running'),
+    other: 'no warning',
+  });
   await fork.signal('collected');
-  expect(await select('forked')).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is completed') });
+  expect(await select('forked')).toEqual({
+    forked: expect.stringContaining('may still stand: fork "copy" is completed'),
+  });
 });
 
 test('a bulk retry still names the fork after the original has failed again', async () => {
@@ -54,7 +63,10 @@ test('a bulk retry still names the fork after the original has failed again', as
 test('a bulk retry names a cancelled fork, whose finished steps may have no compensation', async () => {
   const { fork, select } = await forkFailedRun();
   await fork.cancel();
-  expect(await select()).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is cancelled'), other: 'no warning' });
+  expect(await select()).toEqual({
+    forked: expect.stringContaining('may still stand: fork "copy" is cancelled'),
+    other: 'no warning',
+  });
 });
 
 test('a bulk retry reports that its search for forks has reached its limit', async () => {
@@ -66,7 +78,9 @@ test('a bulk retry reports that its search for forks has reached its limit', asy
 test('a bulk retry finds a fork that its original does not record', async () => {
   const { runs, select } = await forkFailedRun();
   expect(await runs.remove(LINKS)).toBe(true);
-  expect(await select('forked')).toEqual({ forked: expect.stringContaining('may still stand: fork "copy" is running') });
+  expect(await select('forked')).toEqual({
+    forked: expect.stringContaining('may still stand: fork "copy" is running'),
+  });
 });
 
 test('a single retry names every fork, even one that was retried or deleted', async () => {

@@ -74,7 +74,9 @@ test('a retry that is terminated before it reaches the step passes the key on', 
 
 test('a fork and a retry with "from" get new keys, as the preview says', async () => {
   const { fleet, handle, provider } = await terminateCharge('slow');
-  expect(await fleet.workflows.previewRetry('order', 'a', { from: 'charge' })).toEqual(['step "charge" may have had its effect']);
+  expect(await fleet.workflows.previewRetry('order', 'a', { from: 'charge' })).toEqual([
+    'step "charge" may have had its effect',
+  ]);
   await expect(handle.fork({ id: 'b' })).rejects.toThrow('step "charge" may have had its effect');
   await (await handle.fork({ id: 'b', from: 'charge' })).result();
   await handle.retry({ from: 'charge' });

@@ -15,7 +15,7 @@ import { startMessageOf } from '../../../src/operations/workflows/start-message.
 import { StepsAtRiskFinder } from '../../../src/operations/workflows/steps-at-risk.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
 import { ReadMemo } from '../../../src/workflow/client/read-memo.js';
-import { listPreview, logPreview } from '../../../src/workflow/client/rerun-preview.js';
+import { listPreview } from '../../../src/workflow/client/rerun-preview.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';
 import { running, startFleet } from '../../stories/support/story.js';
 import { problemLog } from '../../support/problem-log.js';
@@ -205,14 +205,14 @@ describe("the check whether a parent has handled its child's failure", () => {
   });
 });
 
-it('a bulk retry leaves out a stuck workflow that has yet to read an earlier request', async () => {
+it('a bulk resume leaves out a stuck workflow that has yet to read an earlier request', async () => {
   const { fleet, operations } = await withOrder((flow) =>
     flow.step('pay', () => Promise.reject(new Error('closed')), {
       redelivery: { maxDeliveries: 1 },
       onExhausted: 'hold',
     }),
   );
-  const select = async () => (await fleet.run(selectWorkflows(operations, 'retry', { status: 'stuck' }))).workflows;
+  const select = async () => (await fleet.run(selectWorkflows(operations, 'resume', { status: 'stuck' }))).workflows;
   expect(await select()).toHaveLength(1);
 
   vi.spyOn(operations, 'hasPendingEvent').mockImplementation(async (_, kind) => kind === 'resume');
@@ -278,52 +278,37 @@ describe('the forks of an order', () => {
     expect(await search()).toBe(0);
   });
 
-  it.each([
-    { kind: 'retry', hasUnreadableForks: true, warns: true },
-    { kind: 'retry', hasUnreadableForks: undefined, warns: false },
-    { kind: 'fork', hasUnreadableForks: true, warns: false },
-  ] as const)('are named before a $kind if unreadable: $hasUnreadableForks', async ({ kind, warns, ...facts }) => {
+  it.each([true, undefined] as const)('are named before a retry if unreadable: %s', async (hasUnreadableForks) => {
     const { fleet, client, record } = await withOrder((flow) => flow.step('ship', () => poison('closed')));
-    const preview = { ...(await fleet.run(client.previewRerun('order', 'a', { kind }))), ...facts };
-    vi.spyOn(client, 'previewRerun').mockResolvedValue(preview);
-    const { logger, problems } = problemLog();
+    const request = { kind: 'retry', from: 'ship' } as const;
+    const preview = { ...(await fleet.run(client.checkRerun('order', 'a', request))), hasUnreadableForks };
+    vi.spyOn(client, 'checkRerun').mockResolvedValue(preview);
 
-    const { text = '' } = await describeRerun(client, await record(), { kind });
-    logPreview(logger, await record(), preview, { kind });
+    const { text = '' } = await describeRerun(client, await record(), request);
 
-    expect(text.includes('its forks cannot be read')).toBe(facts.hasUnreadableForks === true);
-    expect(listPreview(preview).includes('forks cannot be read')).toBe(facts.hasUnreadableForks === true);
-    expect(problems().includes('its forks cannot be read')).toBe(warns);
+    expect(text.includes('its forks cannot be read')).toBe(hasUnreadableForks === true);
+    expect(listPreview(preview).includes('forks cannot be read')).toBe(hasUnreadableForks === true);
   });
 });
 
 describe('the failed child of an order', () => {
   const withFailedChild = () => withOrder((flow) => flow.child(part, 'fail', { id: 'p' }));
 
-  it('is lost to a retry once it is deleted, but not to a fork, which starts new children', async () => {
+  it.each(['retry', 'fork'] as const)('stops a %s once it is deleted', async (kind) => {
     const { fleet, client } = await withFailedChild();
     await fleet.workflows.handle(part, 'p').delete();
-    const lostTo = async (kind: 'retry' | 'fork') =>
-      (await fleet.run(client.previewRerun('order', 'a', { kind }))).lostChildren;
 
-    expect(await lostTo('retry')).toEqual(['child "part" "p"']);
-    expect(await lostTo('fork')).toEqual([]);
+    await expect(fleet.run(client.checkRerun('order', 'a', { kind }))).rejects.toThrow('its history is gone');
   });
 
-  it('is not reported as lost if its record is damaged', async () => {
-    const { fleet, store, client } = await withFailedChild();
-    const get = store.get.bind(store);
-    vi.spyOn(store, 'get').mockImplementation((key) => (key.id === 'p' ? Promise.reject(new SyntaxError()) : get(key)));
-
-    expect((await fleet.run(client.previewRerun('order', 'a', { kind: 'retry' }))).lostChildren).toEqual([]);
-  });
-
-  it('does not fail the preview if it is deleted between two reads', async () => {
+  it('is not reported as lost if its history is damaged', async () => {
     const { fleet, store, client } = await withFailedChild();
     const read = store.read.bind(store);
-    vi.spyOn(store, 'read').mockImplementation(async (key, limits) => (key.id === 'p' ? undefined : read(key, limits)));
+    vi.spyOn(store, 'read').mockImplementation((key, limits) =>
+      key.id === 'p' ? Promise.reject(new SyntaxError()) : read(key, limits),
+    );
 
-    expect((await fleet.run(client.previewRerun('order', 'a', { kind: 'retry' }))).lostChildren).toEqual([]);
+    expect(await fleet.run(client.previewRetry('order', 'a'))).toEqual([]);
   });
 
   it('is not called damaged if a retry lacks its key', async () => {
@@ -563,17 +548,17 @@ describe('the description of a failing step', () => {
 describe('the warning before a retry', () => {
   async function warningIfChildPreviewThrows(error: Error) {
     const { fleet, client, record } = await withOrder((flow) => flow.step('ship', () => poison('closed')));
-    const preview = await fleet.run(client.previewRerun('order', 'a', { kind: 'retry' }));
-    vi.spyOn(client, 'previewRerun')
-      .mockResolvedValueOnce({ ...preview, stepsInDoubt: ['step "pay"'], childrenInDoubt: [{ name: 'part', id: 'p' }] })
-      .mockRejectedValue(error);
+    const preview = await fleet.run(client.checkRerun('order', 'a', { kind: 'retry' }));
+    const risks = { compensated: ['step "pay"'], childrenInDoubt: [{ name: 'part', id: 'p' }] };
+    vi.spyOn(client, 'checkRerun').mockResolvedValue({ ...preview, ...risks });
+    vi.spyOn(client, 'history').mockRejectedValue(error);
     return describeRerun(client, await record(), { kind: 'retry' });
   }
 
   it.each(['WORKFLOW_NOT_FOUND', 'STORE_FORMAT_UNKNOWN'] as const)('passes over a child after %s', async (code) => {
-    const { newKeys } = await warningIfChildPreviewThrows(new PulseworkError(code, 'no'));
+    const { compensated } = await warningIfChildPreviewThrows(new PulseworkError(code, 'no'));
 
-    expect(newKeys).toContain('a new idempotency key: step "pay". If');
+    expect(compensated).toEqual(['step "pay"']);
   });
 
   it.each([STORE_DOWN, Object.assign(new Error('a foreign error'), { code: 'WORKFLOW_NOT_FOUND' })])(

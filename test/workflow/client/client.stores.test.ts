@@ -56,7 +56,7 @@ onEveryStore('a client updates, retries and forks a workflow', async (fleet) => 
   await expect(handle.result()).rejects.toMatchObject({ code: 'WORKFLOW_FAILED' });
   await expect(handle.update('add', 1)).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
 
-  await handle.retry();
+  await handle.retry({ keepFinished: true });
   expect(await handle.result()).toBe(3);
   await replayHistory(definition, await handle.history());
   const fork = await handle.fork({ id: 'b', from: 'charge' });

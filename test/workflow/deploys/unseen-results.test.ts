@@ -73,6 +73,7 @@ describe('a run that is paused during a step', () => {
       flow.all(['a', 'b'].map((name) => work(name, minutes(2)).then(() => flow.patched(name))));
     const run = await play(withPatches(code), {
       1: pause,
+      2.5: ({ fleet }) => fleet.workflows.terminate('main', 'a'),
       3: ({ fleet }) => fleet.workflows.fork('main', 'a', { id: 'copy' }),
     });
 

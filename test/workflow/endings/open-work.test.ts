@@ -265,6 +265,7 @@ it('a signal that was sent to an unused id applies to a fork with that id, but a
   await using run = await startInKit([main((flow) => flow.step('open', ignore).then(() => flow.signal('go')))]);
   await run.test.signal('main', 'B', 'go', 'early');
   await run.test.cancel('main', 'B');
+  await run.test.workflows.terminate('main', 'A');
   await run.test.fork('main', 'A', { id: 'B' });
   await run.test.signal('main', 'B', 'go', 'late');
 

@@ -39,19 +39,22 @@ inVirtualTime('two forks and a retry of a terminated workflow refund its charge 
   expect(warnings(fleet)).toEqual([expect.stringContaining('is retried although it has a fork'), SHARED, SHARED]);
 });
 
-inVirtualTime('a fork and its own fork warn that the terminated original can compensate their charge', async (fleet) => {
-  const { handle, refunds } = await charged(fleet, (flow) => flow.signal('go'));
-  await Promise.all([handle.terminate(), fleet.advanceBy(100)]);
-  const fork = await handle.fork({ id: 'B' });
-  await fork.signal('go');
-  await fleet.advanceBy(100);
-  expect([(await fork.describe())?.status, refunds]).toEqual(['completed', []]);
-  expect(warnings(fleet)).toEqual([SHARED]);
+inVirtualTime(
+  'a fork and its own fork warn that the terminated original can compensate their charge',
+  async (fleet) => {
+    const { handle, refunds } = await charged(fleet, (flow) => flow.signal('go'));
+    await Promise.all([handle.terminate(), fleet.advanceBy(100)]);
+    const fork = await handle.fork({ id: 'B' });
+    await fork.signal('go');
+    await fleet.advanceBy(100);
+    expect([(await fork.describe())?.status, refunds]).toEqual(['completed', []]);
+    expect(warnings(fleet)).toEqual([SHARED]);
 
-  await fork.fork({ id: 'C' });
-  await fleet.advanceBy(100);
-  expect(warnings(fleet)).toEqual([SHARED, SHARED]);
-});
+    await fork.fork({ id: 'C' });
+    await fleet.advanceBy(100);
+    expect(warnings(fleet)).toEqual([SHARED, SHARED]);
+  },
+);
 
 inVirtualTime('a fork of a completed workflow logs no warning', async (fleet) => {
   const { handle } = await charged(fleet, (flow, payment) => flow.publish(topic('paid'), payment));
@@ -82,7 +85,7 @@ for (const [from, expected] of [
   );
 }
 
-inVirtualTime('a retry does not warn about reusing the compensation of a scope', async (fleet) => {
+inVirtualTime('a retry that repeats a whole scope logs no warning', async (fleet) => {
   const { handle } = await charged(fleet, async (flow) => {
     const hold = async (): Promise<void> => {
       await flow.step('hold', () => 'seat', { compensate: () => undefined });

@@ -54,7 +54,7 @@ it('a fork lists the step that a termination has interrupted', async () => {
   ]);
   await outcomeOf((await start('main', 'a')).terminate(), seconds(10));
 
-  expect((await workflows.checkRerun('main', 'a', { kind: 'fork', from: 'begin' })).repeats).toEqual([
+  expect((await workflows.checkRerun('main', 'a', { kind: 'fork', from: 'charge' })).repeats).toEqual([
     { subject: 'step "charge"', state: 'may have had its effect', at: 1 },
   ]);
 });

@@ -49,7 +49,7 @@ inVirtualTime('a retry keeps the updates that were confirmed after the failed st
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 5 });
 });
 
-inVirtualTime('a retry skips an update whose handler only the failure had registered', async (fleet) => {
+inVirtualTime('a retry with "from" skips an update whose handler only the failure had registered', async (fleet) => {
   const main = defineWorkflow({
     name: 'main',
     version: 1,
@@ -65,7 +65,7 @@ inVirtualTime('a retry skips an update whose handler only the failure had regist
   });
   const handle = await (await fleet.worker([main], NO_SCANS)).start(main, START);
   await Promise.all([handle.update('abandon', null), fleet.advanceBy(seconds(1))]);
-  await handle.retry({ keepFinished: true });
+  await handle.retry({ from: 'call' });
   await fleet.advanceBy(100);
 
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: 2 });

@@ -290,12 +290,6 @@ const DOUBTFUL_PATHS: Record<string, (flow: ExtendedFlow, step: Step) => Promise
     else await flow.step('order in', () => poison('down')).catch(() => step('invoice'));
     await ship(flow);
   },
-  'a branch that outlived the failure changes path': async (flow, step) => {
-    const shipped = ship(flow);
-    await step('check', 20);
-    await step((await reserve(flow)) ? 'pick' : 'order in');
-    await step('invoice').then(() => shipped);
-  },
   'the new path has finished steps in another order': async (flow, step) => {
     for (const name of (await reserve(flow)) ? ['invoice', 'pick'] : ['pick', 'invoice']) await step(name);
     await ship(flow);
@@ -328,6 +322,21 @@ for (const [path, run] of Object.entries(DOUBTFUL_PATHS)) {
     }
   });
 }
+
+inVirtualTime('a branch that outlived the failure keeps its work when it changes path', async (fleet) => {
+  const steps: string[] = [];
+  const code = main(async (flow) => {
+    const step: Step = (name, ms = 1) => flow.step(name, () => fleet.pause(ms).then(() => void steps.push(name)));
+    const shipped = ship(flow, 'shipped');
+    await step('check', 20);
+    await step((await reserve(flow)) ? 'pick' : 'order in');
+    return step('invoice').then(() => shipped);
+  });
+  const workflow = await started(fleet, [code]);
+  await workflow.retry(KEEP);
+
+  expect([await workflow.outcome(), steps]).toEqual(['shipped', ['check', 'pick', 'invoice', 'order in']]);
+});
 
 inVirtualTime('the work after a join keeps its result when one branch changes path', async (fleet) => {
   const steps: string[] = [];
@@ -426,7 +435,10 @@ for (const [when, recover] of Object.entries(CAUGHT_FAILURES)) {
     await expect(workflow.retry()).rejects.toThrow('step "invoice" has finished');
     // It is not known whether the work after a failure needs that failure.
     const outcome = await workflow.retry(KEEP).then(() => workflow.outcome(), String);
-    expect([outcome, steps]).toEqual([expect.stringMatching(`${REFUSED}|^failed: step "ship"`), first]);
+    expect([outcome, steps]).toEqual([
+      expect.stringMatching(when === 'after a join' ? /^blocked: the code took another path/ : REFUSED),
+      first,
+    ]);
   });
 }
 
@@ -455,7 +467,7 @@ for (const place of ['after allSettled', 'in a branch that throws again']) {
 }
 
 inVirtualTime(
-  'a retry keeps the work of a branch that caught a failure and joined a compensated step',
+  'a retry blocks instead of repeating the work of a branch that caught a failure and joined a compensated step',
   async (fleet) => {
     const steps: string[] = [];
     const code = main(async (flow) => {
@@ -471,6 +483,9 @@ inVirtualTime(
     const workflow = await started(fleet, [code]);
     await workflow.outcome();
     await workflow.retry(KEEP);
-    expect([await workflow.outcome(), steps]).toEqual(['shipped', ['invoice']]);
+    expect([await workflow.outcome(), steps]).toEqual([
+      expect.stringMatching(/^blocked: the code took another path/),
+      ['invoice'],
+    ]);
   },
 );

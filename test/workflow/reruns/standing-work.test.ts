@@ -93,7 +93,8 @@ it('keepFinished does not double the work that followed a join with the failed s
     await shipped;
   });
 
-  await expect(retry(KEEP)).rejects.toThrow('step "invoice" has finished');
+  await expect(retry()).rejects.toThrow('step "invoice" has finished');
+  expect(await retry(KEEP)).toEqual(['completed', 'ship 2']);
 });
 
 it('a step whose answers were lost keeps its key, and a declined step gets a new one', async () => {

@@ -139,24 +139,27 @@ function rejectOnAbort(signal: AbortSignal): Promise<never> {
   return new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(signal.reason as Error)));
 }
 
-inVirtualTime('a retry does not book the loser of a race again, although its step was aborted', async (fleet) => {
-  const { retry, keep } = await startOrder(fleet, async (flow, shop) => {
-    const compensate = () => fleet.pause(500).then(() => shop.refund('hotel'));
-    await flow.race({
-      hotel: flow.scope('hotel', async () => {
-        await flow.step('hotel', () => shop.ledger.push('hotel'), { compensate });
-        await flow.step('confirm', ({ signal }) => rejectOnAbort(signal));
-      }),
-      hostel: flow.scope('hostel', () => shop.pay(flow, 'hostel', { seconds: 4 })),
+inVirtualTime(
+  'a retry runs a race again whose winner was refunded, if its aborted step keeps its key',
+  async (fleet) => {
+    const { retry, keep } = await startOrder(fleet, async (flow, shop) => {
+      const compensate = () => fleet.pause(500).then(() => shop.refund('hotel'));
+      await flow.race({
+        hotel: flow.scope('hotel', async () => {
+          await flow.step('hotel', () => shop.ledger.push('hotel'), { compensate });
+          await flow.step('confirm', ({ signal }) => rejectOnAbort(signal));
+        }),
+        hostel: flow.scope('hostel', () => shop.pay(flow, 'hostel', { seconds: 4 })),
+      });
+      await shop.work(flow, 'mail', { seconds: 1, failsOn: 1 });
     });
-    await shop.work(flow, 'mail', { seconds: 1, failsOn: 1 });
-  });
 
-  await expect(retry()).rejects.toThrow('step "confirm" may have had its effect');
-  expect(await keep()).toEqual(['completed', 'hotel', 'hostel 2', 'refund hotel', 'mail 2']);
-});
+    await expect(retry()).rejects.toThrow('step "confirm" may have had its effect');
+    expect(await keep()).toEqual(['completed', 'hotel', 'hostel 2', 'refund hotel', 'mail 2']);
+  },
+);
 
-inVirtualTime('a retry repeats a compensated step together with the failure that stopped its scope', async (fleet) => {
+inVirtualTime('a retry keeps a handled failure that stopped a scope before the cut', async (fleet) => {
   const { retry } = await startOrder(fleet, async (flow, shop) => {
     const paying = flow.scope('pay', () =>
       flow.all([shop.pay(flow, 'charge', { seconds: 2 }), shop.work(flow, 'check', { seconds: 1, failsOn: 1 })]),
@@ -208,7 +211,13 @@ for (const [cleanup, unlock] of [
     });
     expect(await retry('remind', 1_000)).toEqual(['running', 'charge 2']);
 
-    expect(await act(handle.cancel())).toEqual(['cancelled', 'reserve 2', 'unlock 2', 'refund reserve 2', 'refund charge 2']);
+    expect(await act(handle.cancel())).toEqual([
+      'cancelled',
+      'reserve 2',
+      'unlock 2',
+      'refund reserve 2',
+      'refund charge 2',
+    ]);
   });
 }
 
@@ -226,7 +235,13 @@ inVirtualTime('a cancelled retry runs the cleanup of a scope that has an undone 
   });
   expect(await retry('unlock', 1_000)).toEqual(['running', 'charge 2']);
 
-  expect(await act(handle.cancel())).toEqual(['cancelled', 'unlock 2', 'refund charge 2', 'reserve 2', 'refund reserve 2']);
+  expect(await act(handle.cancel())).toEqual([
+    'cancelled',
+    'unlock 2',
+    'refund charge 2',
+    'reserve 2',
+    'refund reserve 2',
+  ]);
 });
 
 inVirtualTime('a retry runs new cleanup in a cancelled scope that has an undone step', async (fleet) => {

@@ -100,9 +100,12 @@ describe('a token', () => {
     await expect(result()).rejects.toThrow('no reply');
     expect(await test.resolve(tokens[0]!, 1)).toBe('gone');
     await test.retry('job', 'a');
+    await test.settled();
+    expect(await test.resolve(tokens[0]!, 2)).toBe('accepted');
+    expect(await result()).toBe(2);
     await test.fork('job', 'a', { id: 'b', from: 'reply' });
-    expect([await test.resolve(tokens[0]!, 2), await test.resolve(tokens[1]!, 3)]).toEqual(['accepted', 'accepted']);
-    expect([await result(), await result('b'), tokens.length]).toEqual([2, 3, 2]);
+    await test.settled();
+    expect([await test.resolve(tokens[1]!, 3), await result('b'), tokens.length]).toEqual(['accepted', 3, 2]);
   });
 
   it('keeps its answer through a retry', async () => {
@@ -118,6 +121,7 @@ describe('a token', () => {
 
   it('a fork that copies a token logs a warning', async () => {
     const { test, warnings } = await started(askOnce);
+    await test.workflows.terminate('job', 'a');
     await test.fork('job', 'a', { id: 'b' });
     await test.settled();
     expect(warnings).toEqual([expect.stringContaining('fork has copied the token')]);

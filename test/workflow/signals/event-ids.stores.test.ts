@@ -85,6 +85,8 @@ inVirtualTime('the overlap policy "replace" cancels a workflow again after its r
   await workflows.schedules.set('job', 's', { everyMs: minutes(1), overlap: 'replace', input: null });
   await fleet.advanceBy(minutes(2) + seconds(10));
   const first = workflows.handle('job', 's@2026-01-01T00:01:00.000Z');
+  await workflows.terminate('job', 's@2026-01-01T00:02:00.000Z');
+  await fleet.advanceBy(seconds(1));
   await first.retry();
   await fleet.advanceBy(minutes(1));
 
@@ -147,6 +149,7 @@ inVirtualTime('a fork remembers the signals that it copies, and no others', asyn
   await deposit('ann', 1, -2);
   await handle.retry();
   await deposit('ann', 10);
+  await settled(fleet, handle.terminate());
   await handle.fork({ id: 'bob', from: 'check' });
 
   expect(await deposit('bob', 1, 10, 0)).toBe(11);
@@ -159,6 +162,7 @@ inVirtualTime('a fork receives the early signals for its id, but not an early ca
   const items = ['\0 \ud800 \\u', { name: 'pulsework/cancel' }];
   await settled(fleet, workflows.cancel(pair, 'b'));
   for (const item of items) await settled(fleet, workflows.signal(pair, 'b', 'item', item));
+  await settled(fleet, original.terminate());
   const fork = await settled(fleet, original.fork({ id: 'b' }));
 
   expect(await fork.describe()).toMatchObject({ status: 'completed', result: items });

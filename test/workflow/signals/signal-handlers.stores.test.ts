@@ -46,7 +46,7 @@ inVirtualTime('an error in a signal handler fails the workflow, and a retry repl
   for (const item of ['a', 'b', 'c']) await handle.signal('add', item);
   expect(await after(200)).toEqual(['failed', 'open', 'undo open']);
   isDown = false;
-  await handle.retry();
+  await handle.retry({ keepFinished: true });
 
   expect((await after(200))[0]).toBe('completed');
   expect(await result()).toEqual(['a', 'b', 'c']);

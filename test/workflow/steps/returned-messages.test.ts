@@ -352,8 +352,8 @@ describe('a retry or fork', () => {
     await handle().terminate();
     await after();
 
-    await handle().retry();
     await handle().fork({ id: 'B', from: 'deliver' });
+    await handle().retry({ from: 'deliver' });
 
     expect(await after(days(2))).toEqual({ status: 'completed', entries: ['charge p1'] });
   });

@@ -155,14 +155,17 @@ it.each(['never', 'after-end'] as const)(
     });
     await using test = await testWorkflow(echo);
     const handle = await test.start(echo, { id: 'a', input: null });
+    const ended = await test.start(echo, { id: 'ended', input: null });
+    await test.signal(echo, 'ended', 'end', null);
+    await test.result(echo, 'ended');
     const input = { count: 0 };
     const update = { updateId: '' };
-    const fork = { id: '' };
+    const fork = { id: '', from: 'end' };
     const calls = [1, 2].flatMap((count) => {
       input.count = count;
       update.updateId = `update-${count}`;
       fork.id = `fork-${count}`;
-      const forking = handle.fork(fork).then(({ id }) => id);
+      const forking = ended.fork(fork).then(({ id }) => id);
       return [handle.update('update', input, update), handle.query('query', input), forking];
     });
     await test.advanceBy(5_000);

@@ -160,22 +160,6 @@ describe('a retry', () => {
 
     expect(resultsFromEarlierRun?.owesResult?.(commands[0]!)).toBe(isOwed);
   });
-
-  it.each<[string, string, Code, number | undefined]>([
-    ['the same sleep', 'rest', (flow) => flow.sleep('rest', 100), 100],
-    ['another sleep', 'rest', (flow) => flow.sleep('other', 100), undefined],
-    [
-      'the deadline of a scope',
-      'deadline of term',
-      (flow) => flow.scope('term', () => new Promise(() => undefined), { timeoutMs: 100 }),
-      undefined,
-    ],
-  ])('keeps a due time only for the sleep that it continues: %s', async (_, name, code, dueMs) => {
-    const origin = retryOf('sleep', name, { sleep: { place: 0, startMs: 0, dueMs: 100 } });
-    const { resultsFromEarlierRun, commands } = await replayed(code, [origin]);
-
-    expect(resultsFromEarlierRun?.dueMsOf?.(commands[0]!)).toBe(dueMs);
-  });
 });
 
 it('the cancellation of an awaited workflow fails the run that waits for its result', async () => {

@@ -188,13 +188,13 @@ describe('the start of a child', () => {
     ['is detached', (flow) => flow.startChild('bill', null), { oldestVersion: 1, detached: true }],
     ['is registered here', (flow) => flow.child('main', null), { version: 3 }],
   ])('has only the fields that apply to a child that %s', async (_, code, fields) => {
-    const execution = withState(await begun(code), { resultsFromEarlierRun: { isAlone: () => true } });
+    const execution = await begun(code);
     const newest = (name: string) => (name === 'main' ? runnableWorkflow(name, { version: 3 }) : undefined);
 
     const start = await startOf(execution, {}, newest);
 
-    const { version, oldestVersion, detached, keepsSleep } = start.outgoing[0]!;
-    expect({ version, oldestVersion, detached, keepsSleep }).toEqual(fields);
+    const { version, oldestVersion, detached } = start.outgoing[0]!;
+    expect({ version, oldestVersion, detached }).toEqual(fields);
   });
 
   it.each([
