@@ -13,6 +13,9 @@ export const ENGINE_SIGNAL_NAMES = {
   answers: 'pulsework/answers',
 } as const;
 
+/** Stands for a cancellation among the names that triggers send. No caller's signal can have it. */
+export const CANCELLATION_NAME: string = ENGINE_SIGNAL_NAMES.earlyCancel;
+
 /** Each is followed by the name that the caller gave. */
 export const ENGINE_SIGNAL_PREFIXES = {
   signalWithStart: 'pulsework/start/',

@@ -1,5 +1,5 @@
 // Declares the topics whose messages start, signal or cancel a workflow, or answer its callbacks.
-import { ENGINE_SIGNAL_NAMES, describeReservedSignalName } from '../../core/records/engine-signals.js';
+import { CANCELLATION_NAME, describeReservedSignalName } from '../../core/records/engine-signals.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -7,6 +7,8 @@ import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { isTopic, topic, type Topic } from '../../core/message/topic.js';
 import type { Skip } from '../../core/outcome/outcome.js';
+
+export { CANCELLATION_NAME };
 
 /** The search attribute that holds the topic whose message started a workflow. */
 export const TRIGGER_TOPIC_SEARCH_ATTRIBUTE = 'pulsework.topic';
@@ -64,9 +66,6 @@ export type CallbackTrigger = Extract<WorkflowTrigger, { readonly kind: 'callbac
 export type TriggerById = Exclude<WorkflowTrigger, CallbackTrigger>;
 
 const TRIGGER_KINDS: readonly unknown[] = ['start', 'signal', 'cancel', 'callback'] satisfies WorkflowTrigger['kind'][];
-
-/** Stands for a cancellation among the names of signals. No signal can have it. */
-export const CANCELLATION_NAME: string = ENGINE_SIGNAL_NAMES.earlyCancel;
 
 /** A topic without a schema is checked only at runtime. */
 type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S>;
