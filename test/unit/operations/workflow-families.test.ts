@@ -18,7 +18,6 @@ import { ReadMemo } from '../../../src/workflow/client/read-memo.js';
 import { listPreview } from '../../../src/workflow/client/rerun-preview.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';
 import { running, startFleet } from '../../stories/support/story.js';
-import { problemLog } from '../../support/problem-log.js';
 import { attempted, issued, marker, retried } from '../../support/workflow/built-runs.js';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
