@@ -1,16 +1,37 @@
-// Shows the harm of a retry or fork before it begins. On a terminal, the operator can choose another first step.
+// Shows the harm of a retry or fork before it begins.
+import { Option, type Command } from 'commander';
 import { redactText } from '../../core/outcome/redaction.js';
 import { describeRerun, describeRestart, type RerunWarning } from '../../operations/workflows/rerun-warnings.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
-import type { RerunRequest } from '../../workflow/rerun/repeated-work.js';
+import { WorkflowError } from '../../workflow/define/workflow-errors.js';
+import type { RerunChoice, RerunRequest } from '../../workflow/rerun/rerun-request.js';
+import { parseStep } from '../arguments.js';
 import type { Cli } from '../cli.js';
+
+/** Adds the two answers to a refusal. */
+export function addRerunOptions(command: Command): Command {
+  const keep = new Option('--keep-finished', 'keep the finished work that follows a compensated step or the failure');
+  return command
+    .option('--from <step>', 'the name or number of the first step to run again, even if it has finished')
+    .addOption(keep.conflicts('from'));
+}
+
+export interface RerunFlags {
+  readonly from?: string;
+  readonly keepFinished?: boolean;
+}
+
+export function choiceOf({ from, keepFinished }: RerunFlags): RerunChoice {
+  return { ...(from !== undefined && { from: parseStep(from) }), ...(keepFinished === true && { keepFinished }) };
+}
 
 interface RedactedWarning extends Omit<RerunWarning, 'compensated'> {
   /** Names the compensated work that a retry repeats. */
   readonly restart: string | undefined;
 }
 
+/** @throws WorkflowError ILLEGAL_STATE if the request is refused */
 export async function readRerunWarning(
   cli: Cli,
   client: WorkflowClient,
@@ -18,10 +39,12 @@ export async function readRerunWarning(
   request: RerunRequest,
 ): Promise<RedactedWarning> {
   const { redact } = await cli.loadWorkflowsConfig();
-  const { text, newKeys, saferStarts, isSurprising, hasDamage, compensated } = await describeRerun(
-    client,
-    record,
-    request,
+  const { text, newKeys, isSurprising, hasDamage, compensated } = await describeRerun(client, record, request).catch(
+    (error: unknown) => {
+      // A refusal names steps, as the warnings do.
+      if (error instanceof WorkflowError) error.message = redactText(error.message, redact);
+      throw error;
+    },
   );
   const restart = describeRestart([compensated]);
   return {
@@ -30,33 +53,17 @@ export async function readRerunWarning(
     newKeys: newKeys && redactText(newKeys, redact),
     isSurprising,
     hasDamage,
-    saferStarts: saferStarts.map((start) => ({ ...start, step: redactText(start.step, redact) })),
   };
 }
 
-/** @returns the `from` to use. @throws CliError if the operator declines */
+/** @throws CliError if the operator declines */
 export async function reviewRerun(
   cli: Cli,
   client: WorkflowClient,
   record: WorkflowRecord,
   request: RerunRequest,
-): Promise<RerunRequest['from']> {
-  const verb = request.kind === 'retry' ? 'Retry' : 'Fork';
-  for (let { from } = request, question = `${verb} anyway?`; ;) {
-    const { restart, text, newKeys, isSurprising, saferStarts } = await readRerunWarning(cli, client, record, {
-      ...request,
-      from,
-    });
-    for (const warning of [restart, text, newKeys]) if (warning !== undefined) cli.out.printToStderr(warning);
-    // The chosen step has its own repeats, which the operator has only just seen.
-    if (!cli.isInteractive || (!isSurprising && from === request.from)) return from;
-    const choice = await cli.confirmOrChoose(
-      question,
-      saferStarts.map(({ step }) => `${verb} from ${step} instead`),
-    );
-    const start = saferStarts[choice ?? -1];
-    if (start === undefined) return from;
-    from = start.from;
-    question = `${verb} from ${start.step}?`;
-  }
+): Promise<void> {
+  const { restart, text, newKeys, isSurprising } = await readRerunWarning(cli, client, record, request);
+  for (const warning of [restart, text, newKeys]) if (warning !== undefined) cli.out.printToStderr(warning);
+  if (cli.isInteractive && isSurprising) await cli.confirm('Retry anyway?');
 }
