@@ -1,5 +1,7 @@
 // Fails, stops and withdraws the commands of a run, and issues their compensations. `stop-rules.ts` says what a stop
 // means for each command, and this class does that.
+import type { LateResult } from '../../core/records/workflow-journal.js';
+import { watchLostGetters } from '../define/lost-getters.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import { isCancellation, isTimeout, workflowCancelledError } from '../define/workflow-errors.js';
 import type { Cancellation } from './cancellation.js';
@@ -10,9 +12,11 @@ import { isChild, type ChildCommand } from './commands/child.js';
 import { isStep, type StepCommand } from './commands/step.js';
 import { Compensations, toCompensationStepSpec, type CompensationsHost, type RollbackWork } from './compensations.js';
 import type { EarlierRun } from './earlier-run.js';
+import type { Mistakes } from './mistakes.js';
 import { actionOnCancel, actionOnRunClose, actionOnScopeStop } from './stop-rules.js';
 
 interface SettlerHost extends CompensationsHost {
+  readonly mistakes: Mistakes;
   readonly nowMs: number;
   readonly open: readonly Command[];
   readonly resultsFromEarlierRun: EarlierRun | undefined;
@@ -45,7 +49,7 @@ export class CommandSettler {
     const late = isStep(command) ? command.late : undefined;
     if (late === undefined || compensate === undefined) return command.reject(error);
     command.state = 'settled';
-    const step = toCompensationStepSpec(compensate, fromStoredValue(late.value));
+    const step = toCompensationStepSpec(compensate, this.#valueOf(command, late));
     const compensation = this.#host.issue(command.name, { command: 'compensate', step, undoes: command.at });
     compensation.scope = command.scope;
     compensation.owesCancellation = command.owesCancellation && !isCancellation(error);
@@ -120,7 +124,7 @@ export class CommandSettler {
       command.state = 'withdrawn';
       this.#abortStep(command);
       if (isStep(command) && command.late !== undefined) {
-        this.compensations.add(command, fromStoredValue(command.late.value));
+        this.compensations.add(command, this.#valueOf(command, command.late));
       }
     }
   }
@@ -150,6 +154,13 @@ export class CommandSettler {
     });
     command.scope = scope ?? command.scope;
     return command;
+  }
+
+  #valueOf(command: Command, late: LateResult): unknown {
+    const value = fromStoredValue(late.value);
+    if (late.lostGetters === undefined) return value;
+    watchLostGetters(value, late.lostGetters, (name) => this.#host.mistakes.onLostMemberRead(command, name));
+    return value;
   }
 
   #noteStop(command: Command, hasTimedOut: boolean): void {

@@ -1,5 +1,5 @@
 // A value reaches workflow code whole and transformed once, or the run blocks.
-import { days, hours, minutes, poison, topic } from 'pulsework';
+import { days, hours, minutes, poison, retryAfter, topic } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
 import {
   defineWorkflow,
@@ -79,6 +79,19 @@ describe('a member that a result has lost', () => {
 
     expect(await order.deploy(mailing(({ score }) => score > 80))).toBe('completed');
     expect(order.shop.calls.at(-1)).toBe('mail true');
+  });
+
+  it('stops the compensation of a step whose result came after its cancellation', async () => {
+    const undone: unknown[] = [];
+    const order = workflow('order', (flow) =>
+      flow.step('check', ({ attempt }) => (attempt === 1 ? retryAfter(hours(1)) : new Check()), {
+        compensate: ({ isFraud }) => void undone.push(isFraud),
+      }),
+    );
+    const { handle, statusAfter } = await startOrder(order);
+    await handle().cancel();
+
+    expect([await statusAfter(), undone]).toEqual(['blocked', []]);
   });
 
   it('stays undefined in a turn that the run has finished', async () => {
