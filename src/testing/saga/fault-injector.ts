@@ -3,9 +3,10 @@ import { sleep } from '../../core/base/waits.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { isOutcome, poison, type Outcome } from '../../core/outcome/outcome.js';
 import { STEP_ADDRESS_PROPERTY } from '../../core/records/step-address.js';
+import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Plugin } from '../../ports/plugin.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowWrite } from '../../ports/workflow-store.js';
 import type { RunningStep } from '../../workflow/define/step-options.js';
 import { remoteStep, stepFailure } from '../../workflow/events/step-answers.js';
 import type { StepCommand } from '../../workflow/replay/commands/step.js';
@@ -14,8 +15,7 @@ import type { SagaFault, SagaFaultKind, SeenStep } from './saga-faults.js';
 
 /** Enough for a cancellation to reach a workflow and its descendants. */
 const CANCELLATION_DELIVERY_MS = 50;
-/** Enough for the result of a step to be recorded. */
-const RESULT_DELIVERY_MS = 1;
+const ANSWER_KINDS: ReadonlySet<JournalEntry['kind']> = new Set(['completed', 'failed', 'attempt-failed', 'stuck']);
 const REFUSAL = 'checkSaga: the provider has refused';
 const LOST_REQUEST = 'checkSaga: the request was lost';
 const LOST_ANSWER = 'checkSaga: the answer was lost';
@@ -42,8 +42,8 @@ export class FaultInjector {
   readonly #stepsByKey = new Map<string, SeenStep>();
   readonly #countsByName = new Map<string, number>();
   readonly #injected = new Set<SagaFault>();
-  /** Later steps wait for the cancellation that follows a step. */
-  #cancellationAfterStep: Promise<void> | undefined;
+  /** The saga is cancelled as soon as the answer of such a step is recorded. */
+  readonly #stepsBeforeCancellation = new Set<SeenStep>();
 
   constructor(faults: readonly SagaFault[], host: FaultInjectorHost) {
     this.#faults = faults;
@@ -89,6 +89,16 @@ export class FaultInjector {
     },
   };
 
+  /** Holds the worker after a write, so that a cancellation overtakes the next step, or a child's report of its end. */
+  async onWritten({ name, id }: WorkflowKey, { entries }: WorkflowWrite): Promise<void> {
+    for (const step of this.#stepsBeforeCancellation) {
+      const hasAnswer = entries.some((entry) => ANSWER_KINDS.has(entry.kind) && 'at' in entry && entry.at === step.at);
+      if (!hasAnswer || step.workflow.name !== name || step.workflow.id !== id) continue;
+      this.#stepsBeforeCancellation.delete(step);
+      await this.#cancel(step);
+    }
+  }
+
   #handleRequest(step: SeenStep, delivery: Delivery, next: () => Outcome | Promise<Outcome>): Promise<Outcome> {
     const fault = this.#faultAt(step);
     const isAnswering = (fault?.step.handler ?? delivery.handler) === delivery.handler;
@@ -117,6 +127,7 @@ export class FaultInjector {
       label: `${name}${count === 1 ? '' : ` #${count}`} of ${workflow} ${id}`,
       name,
       workflow: { name: workflow, id },
+      at: command.at,
       idempotencyKey,
       isCompensation: command.kind === 'compensate',
       hasCompensation: command.compensate !== undefined,
@@ -133,7 +144,6 @@ export class FaultInjector {
   }
 
   async #runAttempt<Answer>(step: SeenStep, fault: SagaFault | undefined, attempt: Attempt<Answer>): Promise<Answer> {
-    if (this.#cancellationAfterStep !== undefined) await this.#cancellationAfterStep;
     if (fault === undefined || (this.#injected.has(fault) && fault.kind !== 'answer-lost-always')) return attempt.run();
     this.#injected.add(fault);
     return this.#inject(fault.kind, step, attempt);
@@ -156,9 +166,8 @@ export class FaultInjector {
         await this.#runAndCancel(step, attempt);
         return attempt.fail(LOST_ANSWER);
       case 'cancelled-after':
-        return attempt.run().finally(() => {
-          this.#cancellationAfterStep = sleep(this.#host.clock(), RESULT_DELIVERY_MS).then(() => this.#cancel(step));
-        });
+        this.#stepsBeforeCancellation.add(step);
+        return attempt.run();
     }
   }
 

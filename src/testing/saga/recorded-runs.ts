@@ -17,7 +17,10 @@ export function isOver({ status }: RecordedRun): boolean {
   return status === 'continued' || hasEnded(status);
 }
 
+type OnWritten = (key: WorkflowKey, write: WorkflowWrite) => Promise<void>;
+
 export class RunRecorder {
+  readonly #onWritten: OnWritten;
   readonly #memory: WorkflowStore = memoryWorkflowStore();
   readonly #runsThatAreOver: RecordedRun[] = [];
 
@@ -29,6 +32,11 @@ export class RunRecorder {
       return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
     },
   });
+
+  /** @param onWritten the worker receives the answer to a write only after it */
+  constructor(onWritten: OnWritten) {
+    this.#onWritten = onWritten;
+  }
 
   async readRuns(): Promise<readonly RecordedRun[]> {
     const runs = [...this.#runsThatAreOver];
@@ -45,9 +53,12 @@ export class RunRecorder {
     const endsRun = (status === 'continued' || hasEnded(status)) && !isInternalRecord(key);
     const before = endsRun ? await this.#memory.read(key) : undefined;
     const answer = await this.#memory.write(key, write);
-    if (before === undefined || answer.writeVersion === write.expectedVersion) return answer;
-    const record = status === 'continued' ? before.record : { ...before.record, status };
-    this.#runsThatAreOver.push({ record, journal: [...before.journal, ...write.entries], status });
+    if (answer.writeVersion === write.expectedVersion) return answer;
+    if (before !== undefined) {
+      const record = status === 'continued' ? before.record : { ...before.record, status };
+      this.#runsThatAreOver.push({ record, journal: [...before.journal, ...write.entries], status });
+    }
+    await this.#onWritten(key, write);
     return answer;
   }
 }

@@ -20,6 +20,8 @@ export interface SeenStep {
   readonly label: string;
   readonly name: string;
   readonly workflow: WorkflowKey;
+  /** The number of its command. */
+  readonly at: number;
   readonly idempotencyKey: string;
   readonly isCompensation: boolean;
   readonly hasCompensation: boolean;

@@ -27,7 +27,7 @@ export class SagaTrial {
   readonly #scenario: SagaScenario;
   readonly #faults: readonly SagaFault[];
   readonly #definitions: readonly UninstantiatedWorkflow[];
-  readonly #recorder = new RunRecorder();
+  readonly #recorder: RunRecorder = new RunRecorder((key, write) => this.#injector.onWritten(key, write));
   readonly #injector: FaultInjector;
   readonly #run: ScenarioRun;
   readonly #clock: SagaClock;

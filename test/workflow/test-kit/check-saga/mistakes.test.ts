@@ -64,6 +64,21 @@ describe('checkSaga by itself', () => {
     expect(failure).toContain('add "compensate" to flow.child');
   });
 
+  it('finds a last child that nothing undoes, by a cancellation that overtakes its end', async () => {
+    const saga: Saga = (provider) => ({
+      definitions: [
+        workflow('order', (flow) =>
+          buy(flow, provider, 'charge').then(() => flow.child('ticket', null, { id: 'T-1' })),
+        ),
+        workflow('ticket', (flow) => buy(flow, provider, 'seat')),
+      ],
+    });
+
+    expect(await failureOf(saga, 'cancelled-after at seat of ticket T-1')).toContain(
+      'order A-1 is stuck, because nothing undoes its child ticket T-1',
+    );
+  });
+
   it('finds a missing compensate in a failed scope of a completed run', async () => {
     const saga: Saga = (provider) => ({
       definitions: [
