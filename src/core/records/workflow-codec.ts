@@ -71,6 +71,9 @@ export const START_OPTIONS_EVENT_FORMAT = 3;
 /** The format of a child's start that release 1.9.0 would carry out with new idempotency keys. It leaves it on the topic. */
 export const KEPT_KEYS_EVENT_FORMAT = 4;
 
+/** The format of an expired early event, which release 1.9.0 would store again instead of dead-lettering it. */
+export const EXPIRY_EVENT_FORMAT: typeof KEPT_KEYS_EVENT_FORMAT = KEPT_KEYS_EVENT_FORMAT;
+
 export type PlainEventFormat = 1 | typeof START_OPTIONS_EVENT_FORMAT | typeof KEPT_KEYS_EVENT_FORMAT;
 
 export function isPlainEventFormat(v: unknown): boolean {

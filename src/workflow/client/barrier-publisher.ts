@@ -1,6 +1,6 @@
 // Publishes barriers in the background. The timeout barrier repeats a barrier that does not arrive.
 import { minutes } from '../../core/base/options.js';
-import { jsonCodec } from '../../core/message/codec.js';
+import { encodeEventPayload, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
@@ -16,7 +16,8 @@ const MAX_PENDING_PUBLISHES = 10_000;
 
 interface Context extends Pick<ExtensionContext, 'stalls' | 'fullName'> {
   readonly options: Pick<ExtensionContext['options'], 'clock'>;
-  readonly publishers: Pick<ExtensionContext['publishers'], 'publishAll' | 'publishPlain'>;
+  readonly publishers: Pick<ExtensionContext['publishers'], 'publishAll' | 'publishPlain'> &
+    Partial<Pick<ExtensionContext['publishers'], 'audience'>>;
 }
 
 export class BarrierPublisher {
@@ -84,14 +85,21 @@ export class BarrierPublisher {
     return `${this.#senderId}/${++this.#sentCount}`;
   }
 
+  /** @returns whether the broker has confirmed it */
+  publishExpiredEvent(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean> {
+    return this.#publish({ name, id: event.id }, context, event, this.#context.publishers.audience?.workflowCodec);
+  }
+
+  /** @param codec barriers have no values, so they need none */
   async #publish(
     { name, id }: WorkflowKey,
     traceContext: MessageProperties | undefined,
     event: EventMessage,
+    codec?: WorkflowCodec,
   ): Promise<boolean> {
     if (this.#pendingCount >= MAX_PENDING_PUBLISHES) return false;
     const topic = this.#context.fullName(eventTopicName(name));
-    const payload = jsonCodec.encode(event);
+    const payload = encodeEventPayload(event, codec);
     const message = { payload, key: id, properties: traceContext ?? {} };
     const isRelayed = traceContext !== undefined;
     const publish: PendingPublish = { kind: 'message', topic, message, isRelayed, receipt: undefined };

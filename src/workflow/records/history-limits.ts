@@ -34,6 +34,18 @@ export function historyTooLargeError(bytes: number): WorkflowError {
   return new WorkflowError('WORKFLOW_VALUE_INVALID', historyTooLargeText(Math.ceil(bytes / MIB)));
 }
 
+/** A run's unread events are in memory beside its journal. With a heap of 256 MB, this is above what senders may add. */
+export function maxInboxBytesFor(maxJournalBytes: number): number {
+  return (maxJournalBytes * 2) / 3;
+}
+
+export function inboxTooLargeError(bytes: number): WorkflowError {
+  return new WorkflowError(
+    'WORKFLOW_VALUE_INVALID',
+    `the run has ${Math.ceil(bytes / MIB)} MiB of unread signals, which is too much for this process; raise --max-old-space-size, or terminate the run`,
+  );
+}
+
 export function isHistoryTooLarge({ message }: Pick<Error, 'message'>): boolean {
   return isHistoryTooLargeText(message);
 }

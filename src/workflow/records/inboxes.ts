@@ -4,6 +4,9 @@ import { createOperatorEvent, decodeEvent, type InboxItem, type OperatorCommand 
 import type { StoreCalls } from './store-calls.js';
 import { createSeenIdEvent } from './waiting-starts.js';
 
+/** The store searches a larger inbox itself, which also costs it a search of the journal. */
+const MAX_SEARCHED_INBOX_BYTES = 2 ** 20;
+
 export type AppendAnswer = Awaited<ReturnType<WorkflowStore['append']>>;
 
 export interface AppendOptions {
@@ -50,7 +53,16 @@ export class Inboxes {
 
   /** Whether a request is unread. These kinds have no values, so this works without the codec's key. */
   async hasUnread(key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<boolean> {
-    const events = await this.#calls.read('reading workflow events', ({ plain }) => plain.inbox(key, 0));
-    return events.some((event) => event.kind === kind && decodeEvent(event).kind === kind);
+    return (await this.readRequests(key, kind)).length > 0;
+  }
+
+  /** Loads no other events, so it also works for an inbox that is too large to load. */
+  async readRequests(key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<readonly InboxEvent[]> {
+    const events = await this.#calls.read('reading workflow events', async ({ plain }) => {
+      const snapshot = await plain.read(key, { maxJournalBytes: 0, maxInboxBytes: MAX_SEARCHED_INBOX_BYTES });
+      if (snapshot?.omittedInboxBytes === undefined) return snapshot?.inbox;
+      return (await plain.read(key, { matching: [{ contains: `"kind":"${kind}"` }] }))?.inbox;
+    });
+    return events?.filter((event) => event.kind === kind && decodeEvent(event).kind === kind) ?? [];
   }
 }

@@ -11,6 +11,7 @@ export const SHARED_LIST_RETRY_MS = 250;
 const LISTS = {
   releases: { id: 'presence', reading: 'reading the live releases', updating: 'updating the live releases' },
   triggerLags: { id: 'holds', reading: 'reading timeout holds', updating: 'sharing timeout holds' },
+  purgedStarts: { id: 'topics', reading: 'reading purged starts', updating: 'noting purged starts' },
 } as const;
 
 export type SharedListKind = keyof typeof LISTS;

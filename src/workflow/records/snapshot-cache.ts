@@ -18,7 +18,8 @@ import type {
   WorkflowStore,
 } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
-import { recordKindOf } from './record-kinds.js';
+import { inboxTooLargeError } from './history-limits.js';
+import { isInternalRecord, recordKindOf } from './record-kinds.js';
 
 /** Shorter parts cost less than the extra call that follows an acquisition. */
 const MIN_ENTRIES_TO_CACHE = 64;
@@ -49,15 +50,19 @@ export class SnapshotCache implements SnapshotReader {
   readonly #store: SnapshotReader;
   readonly #journals: LRUCache<string, Part>;
   readonly #inboxes: LRUCache<string, Part>;
+  readonly #maxInboxBytes: number | undefined;
   #isIgnoredByStore = false;
 
-  constructor(store: SnapshotReader, maxBytes: number) {
+  /** @param maxInboxBytes applies to each read and acquisition of a workflow */
+  constructor(store: SnapshotReader, maxBytes: number, maxInboxBytes?: number) {
     this.#store = store;
+    this.#maxInboxBytes = maxInboxBytes;
     this.#journals = sizedCache(maxBytes / 2);
     this.#inboxes = sizedCache(maxBytes / 2);
   }
 
-  async acquire(key: WorkflowKey, request: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
+  async acquire(key: WorkflowKey, given: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
+    const request = { ...given, ...this.#inboxLimitOf(key) };
     const omits = this.#cachedParts(key);
     if (omits === undefined) return this.#noteLongParts(key, await this.#store.acquire(key, request));
     const acquired = this.#noteLongParts(key, await this.#store.acquire(key, { ...request, omits }));
@@ -68,18 +73,28 @@ export class SnapshotCache implements SnapshotReader {
     // A separate read is safe, because only the lease holder changes the journal or consumes events.
     const read = await this.#readNew(key, needsJournal ? { maxJournalBytes: request.maxJournalBytes } : undefined);
     if (read?.record.seed !== record.seed) throw workflowLeaseLostError(key);
-    return needsJournal ? { ...read, record, epoch, writeVersion, wasTakenOver } : { ...acquired, inbox: read.inbox };
+    if (needsJournal) return { ...read, record, epoch, writeVersion, wasTakenOver };
+    const { inbox, omittedInboxBytes } = read;
+    return { ...acquired, inbox, ...(omittedInboxBytes !== undefined && { omittedInboxBytes }) };
   }
 
   async read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined> {
     if (limits?.matching !== undefined) return this.#store.read(key, limits);
     if (this.#cachedParts(key) !== undefined) return this.#readNew(key, limits ?? {});
-    return this.#noteLongParts(key, await this.#store.read(key, limits));
+    return this.#noteLongParts(key, await this.#store.read(key, { ...limits, ...this.#inboxLimitOf(key) }));
   }
 
   inbox(key: WorkflowKey, afterSeq: number): Promise<readonly InboxEvent[]> {
     if (afterSeq > 0 || this.#cachedParts(key)?.inbox !== true) return this.#store.inbox(key, afterSeq);
-    return this.#readNew(key, undefined).then((read) => read?.inbox ?? []);
+    return this.#readNew(key, undefined).then((read) => {
+      if (read?.omittedInboxBytes !== undefined) throw inboxTooLargeError(read.omittedInboxBytes);
+      return read?.inbox ?? [];
+    });
+  }
+
+  /** A controller needs all its commands. */
+  #inboxLimitOf(key: WorkflowKey): Pick<ReadLimits, 'maxInboxBytes'> {
+    return this.#maxInboxBytes === undefined || isInternalRecord(key) ? {} : { maxInboxBytes: this.#maxInboxBytes };
   }
 
   #cachedParts(key: WorkflowKey): AcquireRequest['omits'] {
@@ -102,10 +117,15 @@ export class SnapshotCache implements SnapshotReader {
     const text = workflowKeyString(key);
     let journal = this.#journals.get(text) ?? EMPTY;
     let inbox = this.#inboxes.get(text) ?? EMPTY;
+    const wanted = { ...(limits ?? { maxJournalBytes: 0 }), ...this.#inboxLimitOf(key) };
     for (;;) {
       const since = { journalSeq: limits ? lastSeqOf(journal) : AFTER_EVERY_ROW, inboxSeq: lastSeqOf(inbox) };
-      const answer = await this.#store.read(key, { ...(limits ?? { maxJournalBytes: 0 }), since });
+      const answer = await this.#store.read(key, { ...wanted, since });
       if (answer === undefined) return undefined;
+      if (answer.omittedInboxBytes !== undefined) {
+        this.#inboxes.delete(text);
+        return this.#store.read(key, wanted);
+      }
       const { positions, ...read } = answer;
       this.#isIgnoredByStore = positions === undefined;
       if (positions === undefined) return read;

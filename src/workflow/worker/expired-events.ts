@@ -1,39 +1,67 @@
-// Warns of the early signals, cancellations and answers that nothing has read in time. A purge deletes the expired
-// events of every service that shares the store, so the worker that purges reports them all.
-import { describeReservedSignalName } from '../../core/records/engine-signals.js';
-import type { Logger } from '../../ports/logger.js';
-import type { ExpiredSignal } from '../../ports/workflow-store.js';
+// Empties the store of expired early events. A signal or cancellation is deleted only after it is on its event topic,
+// where `intake/expired-events.ts` makes it a dead letter. Each service does this for its own workflow types.
+import type { MessageProperties } from '../../core/message/properties.js';
+import { decodeValue, isUnreadableData } from '../../core/records/workflow-codec.js';
+import type { ExpiredSignal, InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import type { EventMessage } from '../events/event-message.js';
+import { toExpiredEvent } from '../intake/expired-events.js';
+import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import { EXPIRED_ANSWER_WARNING } from '../records/callback-keys.js';
-import { decodeEvent } from '../records/inbox-item.js';
 import { isInternalRecord, recordKindOf, workflowOfRecord } from '../records/record-kinds.js';
-import type { RetentionPass } from './retention.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
 
-/** A store may load the payloads. */
-const PAGE_SIZE = 100;
+const LOST_EVENT_WARNING =
+  'workflow event expired unread, and cannot become a dead letter; send it again if it is still needed';
 
-/** Call before a purge with the same time. */
-export async function reportExpiredEvents(pass: RetentionPass, logger: Logger): Promise<void> {
-  for (;;) {
-    const page = await pass.runs.takeExpiredSignals(pass.nowMs, PAGE_SIZE);
-    for (const signal of page) report(signal, logger);
-    if (page.length < PAGE_SIZE) return;
-    await pass.yieldToEventLoop();
+export interface ExpiryDependencies extends Pick<IntakeDependencies, 'logger' | 'outgoing' | 'retentionMs'> {
+  readonly ownNames: readonly string[];
+  /** @returns whether the broker has confirmed it */
+  publishExpiredEvent(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean>;
+  yieldToEventLoop(): Promise<void>;
+}
+
+/** An event that cannot be published stays for the next call. @throws store errors */
+export async function settleExpiredEvents(
+  { bufferedSignals }: WorkflowRecords,
+  nowMs: number,
+  deps: ExpiryDependencies,
+): Promise<void> {
+  for await (const page of bufferedSignals.expiredPages(nowMs)) {
+    if (page.length === 0) return;
+    const isSettled = await Promise.all(page.map((signal) => settle(signal, nowMs, deps)));
+    await bufferedSignals.delete(page.filter((_, index) => isSettled[index]));
+    await deps.yieldToEventLoop();
   }
 }
 
-function report({ key, eventId, name }: ExpiredSignal, logger: Logger): void {
-  if (key !== undefined && isInternalRecord(key)) {
+/** @returns whether the signal may be deleted */
+async function settle({ key, event }: ExpiredSignal, nowMs: number, deps: ExpiryDependencies): Promise<boolean> {
+  const { logger, ownNames, retentionMs } = deps;
+  const about = { workflow: key?.name, id: key?.id, name: event.name, eventId: event.eventId };
+  if (key === undefined) {
+    logger.warn(LOST_EVENT_WARNING, about);
+    return true;
+  }
+  if (isInternalRecord(key)) {
     if (recordKindOf(key) === 'callbackKey') {
-      logger.warn(EXPIRED_ANSWER_WARNING, { workflow: workflowOfRecord(key), source: name });
+      logger.warn(EXPIRED_ANSWER_WARNING, { workflow: workflowOfRecord(key), source: event.name });
     }
-    return;
+    return true;
   }
-  const isCancel = decodeEvent({ kind: 'signal', eventId, name }).kind === 'cancel';
-  const event = isCancel ? { event: 'cancel' } : { event: 'signal', name };
-  if (isCancel || describeReservedSignalName(name) === undefined) {
-    logger.warn(
-      'workflow event expired unread: its workflow did not start within 24 hours; send it again if it is still needed',
-      { workflow: key?.name, id: key?.id, ...event, eventId },
-    );
+  if (!ownNames.includes(key.name)) return false;
+  try {
+    return await publish(key, event, deps);
+  } catch (error) {
+    if (!isUnreadableData(error)) throw error;
+    // Another worker may have the codec's key, unless it has been destroyed.
+    if (event.atMs > nowMs - retentionMs) return false;
+    logger.warn(LOST_EVENT_WARNING, { ...about, error });
+    return true;
   }
+}
+
+async function publish(key: WorkflowKey, stored: InboxEvent, deps: ExpiryDependencies): Promise<boolean> {
+  const payload = decodeValue(stored.payload, deps.outgoing.audience?.workflowCodec);
+  const event = toExpiredEvent(key, { ...stored, payload });
+  return event === undefined || deps.publishExpiredEvent(key.name, event, stored.context);
 }

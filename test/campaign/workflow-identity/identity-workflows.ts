@@ -42,6 +42,8 @@ export function identityWorkflows(
     input: Input,
     idReuse,
     timeoutMs: TIMEOUT_MS,
+    // A timeout must end the run, even while it waits for a remote step.
+    onStepExhausted: 'fail',
     async run(flow, { token, seen }): Promise<RunState> {
       const { id } = flow;
       if (seen.length === 0) {

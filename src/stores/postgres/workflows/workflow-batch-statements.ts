@@ -138,8 +138,8 @@ export class WorkflowBatchStatements {
           FROM ${jsonCallsAsRowsSql('seen bigint')} JOIN ${this.#workflowsTable} w USING (key) WHERE ${HAS_INBOX_SQL}`;
       case 'read':
         return `SELECT key, ${RECORD_COLUMNS}, ${selectJournalSql(this.#journalTable, 'w.number', 'c.max_bytes')},
-            ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`)}
-          FROM ${jsonCallsAsRowsSql('max_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
+            ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`, 'c.max_inbox_bytes')}
+          FROM ${jsonCallsAsRowsSql('max_bytes float8, max_inbox_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
       case 'readSince':
         return this.#readSinceSql();
       case 'stream':
@@ -157,8 +157,8 @@ export class WorkflowBatchStatements {
     const journal = `FROM ${this.#journalTable} j WHERE j.workflow = w.number`;
     return `SELECT key, ${RECORD_COLUMNS}, excess.bytes AS omitted_bytes, tail.seq AS last_seq, tail.entry AS last_row,
         (SELECT string_agg(j.entry, ',' ORDER BY j.seq) ${journal} AND j.seq >= c.from_seq AND j.seq < tail.seq) AS journal,
-        known.ranges, ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL} AND i.seq >= known.seq`)}
-      FROM ${jsonCallsAsRowsSql('max_bytes float8, from_seq bigint, seen bigint')} JOIN ${this.#workflowsTable} w USING (key)
+        known.ranges, ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL} AND i.seq >= known.seq`, 'c.max_inbox_bytes')}
+      FROM ${jsonCallsAsRowsSql('max_bytes float8, max_inbox_bytes float8, from_seq bigint, seen bigint')} JOIN ${this.#workflowsTable} w USING (key)
       LEFT JOIN LATERAL (SELECT sum(octet_length(j.entry)) AS bytes ${journal}) excess ON excess.bytes > c.max_bytes
       LEFT JOIN LATERAL (SELECT j.seq, j.entry ${journal} AND j.seq >= c.from_seq ORDER BY j.seq DESC LIMIT 1) tail
         ON excess.bytes IS NULL
@@ -246,7 +246,7 @@ export class WorkflowBatchStatements {
    */
   #acquireLeaseSql(locked: LockedRowPolicy): string {
     const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[],
-      max_bytes float8, omits_journal boolean, omits_inbox boolean`;
+      max_bytes float8, max_inbox_bytes float8, omits_journal boolean, omits_inbox boolean`;
     const isUnknown = '(g.omits_journal OR (w.write_version = g.known_version AND w.seed = g.known_seed)) IS NOT TRUE';
     const visible = `(SELECT ARRAY[v.write_version, v.last_event, num_nonnulls(v.owner)]
       FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
@@ -255,7 +255,7 @@ export class WorkflowBatchStatements {
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED_SQL} AND w.until_ms <= g.now_ms
         AND (g.versions IS NULL OR w.version = ANY (g.versions))
       RETURNING ${SET_TCP_USER_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS},
-        ${selectInboxSql(this.#eventsTable, 'w.number AND g.omits_inbox IS NOT TRUE')},
+        ${selectInboxSql(this.#eventsTable, 'w.number AND g.omits_inbox IS NOT TRUE', 'g.max_inbox_bytes')},
         g.visible[1:2] = ARRAY[w.write_version, w.last_event] AS is_current,
         g.visible[1] = w.write_version AND g.visible[3] = 1 AS was_taken_over,
         ${selectJournalSql(this.#journalTable, 'w.number', 'g.max_bytes', isUnknown)}`;

@@ -18,8 +18,7 @@ import {
   toJsonOrNull,
   newWorkflowColumns,
   serializeWorkflowKey,
-  toWorkflowIndexKey,
-} from './workflow-rows.js';
+  toWorkflowIndexKey, isHashedKey } from './workflow-rows.js';
 
 /** The optional parts of the write statement. */
 export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes' | 'stream';
@@ -56,7 +55,9 @@ export function buildAppendEventCall(key: WorkflowKey, event: WorkflowEvent, now
 
 export function buildBufferSignalCall(...[key, signal, times]: Parameters<WorkflowStore['append']>): WorkflowCall {
   const { nowMs, keepMs } = times;
-  const fields = { ...eventFields(signal, nowMs), until_ms: String(nowMs + keepMs), is_lookup: isLookup(times) };
+  // The row has only a hash of a long key, but the signal's dead letter needs the key itself.
+  const event = isHashedKey(toWorkflowIndexKey(key)) ? { ...signal, longKey: { name: key.name, id: key.id } } : signal;
+  const fields = { ...eventFields(event, nowMs), until_ms: String(nowMs + keepMs), is_lookup: isLookup(times) };
   return { ...buildWorkflowCall(key, fields), locksKey: !isLookup(times) };
 }
 
@@ -80,6 +81,7 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
     now_ms: String(nowMs),
     until_ms: String(nowMs + leaseMs),
     max_bytes: request.maxJournalBytes,
+    max_inbox_bytes: request.maxInboxBytes,
     omits_journal: request.omits?.journal,
     omits_inbox: request.omits?.inbox,
     known_version: known?.writeVersion,

@@ -119,7 +119,7 @@ export function toWorkflowSnapshot(record: WorkflowRecord, row: PostgresRow): Wo
   return {
     record,
     journal: parseCommaSeparatedJson(row['journal']) as JournalEntry[],
-    inbox: parseInboxEvents(row['inbox']),
+    ...parseInbox(row['inbox']),
     ...(isNumeric(row['omitted_bytes']) && { omittedJournalBytes: Number(row['omitted_bytes']) }),
   };
 }
@@ -148,13 +148,36 @@ export function selectJournalSql(entries: string, number: string, maxBytes: stri
     CASE WHEN ${isWanted} AND ${excess} IS NULL THEN (SELECT string_agg(j.entry, ',' ORDER BY j.seq) ${rows}) END AS journal`;
 }
 
-export function selectInboxSql(events: string, number: string): string {
-  return `(SELECT string_agg('[' || i.seq || ',' || i.event || ']', ',' ORDER BY i.seq) FROM ${events} i
-    WHERE i.workflow = ${number} AND i.event IS NOT NULL) AS inbox`;
+/**
+ * SQL for the column `inbox`, with one `StoredInboxItem` for each unconsumed event.
+ * @param maxBytes an expression that may be null. Above it, the only item is that of the newest event.
+ */
+export function selectInboxSql(events: string, number: string, maxBytes: string = 'NULL::float8'): string {
+  const isOmitted = `(total_bytes > ${maxBytes}) IS TRUE`;
+  const size = `CASE WHEN ${isOmitted} THEN ',' || total_bytes ELSE '' END`;
+  return `(SELECT string_agg('[' || seq || ',' || event || ${size} || ']', ',' ORDER BY seq) FROM (
+      SELECT i.seq, i.event, sum(octet_length(i.event)) OVER () AS total_bytes, max(i.seq) OVER () AS newest_seq
+      FROM ${events} i WHERE i.workflow = ${number} AND i.event IS NOT NULL) unconsumed
+    WHERE NOT ${isOmitted} OR seq = newest_seq) AS inbox`;
+}
+
+/** A signal that was buffered under a hashed key has that key. */
+type StoredEvent = InboxEvent & { readonly longKey?: WorkflowKey };
+type StoredInboxItem = readonly [seq: number, event: StoredEvent, omittedInboxBytes?: number];
+
+function parseInbox(text: unknown): Pick<WorkflowSnapshot, 'inbox' | 'omittedInboxBytes'> {
+  const items = parseCommaSeparatedJson(text) as StoredInboxItem[];
+  const omittedInboxBytes = items[0]?.[2];
+  const inbox = items.map(([seq, event]) => toInboxEvent(seq, event));
+  return omittedInboxBytes === undefined ? { inbox } : { inbox, omittedInboxBytes };
 }
 
 export function parseInboxEvents(text: unknown): readonly InboxEvent[] {
-  return (parseCommaSeparatedJson(text) as [number, InboxEvent][]).map(([seq, event]) => Object.assign(event, { seq }));
+  return parseInbox(text).inbox;
+}
+
+function toInboxEvent(seq: number, { longKey: _longKey, ...event }: StoredEvent): InboxEvent {
+  return Object.assign(event, { seq });
 }
 
 function parseCommaSeparatedJson(text: unknown): unknown[] {
@@ -172,11 +195,17 @@ export function parseOutgoingMessageRow(row: PostgresRow): TakenOutgoing {
   return { key: { name, id }, ...(JSON.parse(String(row['message'])) as OutgoingRow) };
 }
 
+export function isHashedKey(indexKey: string): boolean {
+  return !indexKey.startsWith('[');
+}
+
 export function toExpiredSignal(row: PostgresRow): ExpiredSignal {
   const text = String(row['key']);
-  const key = text.startsWith('[') ? (JSON.parse(text) as [string, string]) : undefined;
-  const { eventId, name } = JSON.parse(String(row['event'])) as InboxEvent;
-  return { key: key && { name: key[0], id: key[1] }, eventId, name };
+  const stored = JSON.parse(String(row['event'])) as StoredEvent;
+  const event = toInboxEvent(Number(row['seq']), stored);
+  if (isHashedKey(text)) return { key: stored.longKey, event };
+  const [name, id] = JSON.parse(text) as [string, string];
+  return { key: { name, id }, event };
 }
 
 /** Numeric columns arrive as numbers or strings, depending on the driver's configuration. */

@@ -5,8 +5,7 @@ import type {
   OutgoingRequest,
   TextMatch,
   WorkflowKey,
-  WorkflowRecord,
-} from '../../../ports/workflow-store.js';
+  WorkflowRecord, WorkflowStore } from '../../../ports/workflow-store.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
@@ -53,11 +52,11 @@ export class WorkflowStatements {
   }
 
   /** Reads the inbox and journal of a leased workflow. */
-  readInboxAndJournal(number: unknown, isKnown: boolean, { omits, maxJournalBytes }: AcquireRequest): Statement {
+  readInboxAndJournal(number: unknown, isKnown: boolean, { omits, maxJournalBytes, maxInboxBytes }: AcquireRequest): Statement {
     const withJournal = !isKnown && omits?.journal !== true;
-    const text = `SELECT ${selectInboxSql(this.#eventsTable, `$1::bigint AND ${omits?.inbox !== true}`)},
+    const text = `SELECT ${selectInboxSql(this.#eventsTable, `$1::bigint AND ${omits?.inbox !== true}`, '$3::float8')},
       ${selectJournalSql(this.#journalTable, '$1::bigint', '$2::float8', String(withJournal))}`;
-    return { text, values: [number, maxJournalBytes ?? null] };
+    return { text, values: [number, maxJournalBytes ?? null, maxInboxBytes ?? null] };
   }
 
   /**
@@ -200,17 +199,18 @@ export class WorkflowStatements {
     return { text, values: [toStorableText(record.name), firstWait, record.runStartedMs, toWorkflowIndexKey(record)] };
   }
 
-  /** A null limit is no limit. The planner cannot see its value, so it prefers the index even with stale statistics. */
-  purgeExpiredSignals(nowMs: number, limit: number | null = null): Statement {
-    const text = `DELETE FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
-      SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT $2::bigint)
-      FOR UPDATE SKIP LOCKED))`;
-    return { text, values: [nowMs, limit] };
+  /** Few signals have expired, so `OFFSET 0` keeps the planner from following `seq` through all the others. */
+  listExpiredSignals({ nowMs, afterSeq, limit }: Parameters<WorkflowStore['listExpiredSignals']>[0]): Statement {
+    const text = `SELECT seq, key, event FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
+      SELECT seq FROM (SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms OFFSET 0) expired
+      WHERE seq > $2::bigint ORDER BY seq LIMIT $3::bigint)) ORDER BY seq`;
+    return { text, values: [nowMs, afterSeq, limit] };
   }
 
-  takeExpiredSignals(nowMs: number, limit: number): Statement {
-    const { text, values } = this.purgeExpiredSignals(nowMs, limit);
-    return { text: `${text} RETURNING key, event`, values };
+  deleteBufferedSignals(seqs: readonly number[]): Statement {
+    const text = `DELETE FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
+      SELECT seq FROM ${this.#signalsTable} WHERE seq = ANY ($1::bigint[]) FOR UPDATE SKIP LOCKED))`;
+    return { text, values: [seqs] };
   }
 
   /** Skips workflows that another process is purging. */

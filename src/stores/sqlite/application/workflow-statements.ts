@@ -241,6 +241,12 @@ export class WorkflowStatements {
     return this.#prepareCached(sql).all(number, afterSeq).map(toInboxEvent);
   }
 
+  readInboxBytes(number: number, afterSeq: number): number {
+    const sql = `SELECT total(length(CAST(event AS BLOB))) AS bytes FROM pulsework_workflow_event
+      WHERE workflow = ? AND event IS NOT NULL AND seq > ?`;
+    return Number(this.#prepareCached(sql).get(number, afterSeq)?.['bytes']);
+  }
+
   readInboxSeqs(number: number, upToSeq: number): readonly number[] {
     const sql =
       'SELECT seq FROM pulsework_workflow_event WHERE workflow = ? AND event IS NOT NULL AND seq <= ? ORDER BY seq';
@@ -309,18 +315,25 @@ export class WorkflowStatements {
     return rows.map((row) => JSON.parse(String(row['event'])) as Omit<InboxEvent, 'seq'>);
   }
 
-  takeExpiredSignals(nowMs: number, limit: number): readonly ExpiredSignal[] {
-    const expired = 'FROM pulsework_workflow_signal WHERE until_ms <= ? ORDER BY until_ms, seq LIMIT ?';
-    const rows = this.#prepareCached(`SELECT seq, name, id, event ${expired}`).all(nowMs, limit);
-    this.#prepareCached(`DELETE FROM pulsework_workflow_signal WHERE seq IN (SELECT seq ${expired})`).run(nowMs, limit);
-    return rows.map((row) => {
-      const { eventId, name } = toInboxEvent(row);
-      return {
+  listExpiredSignals({
+    nowMs,
+    afterSeq,
+    limit,
+  }: Parameters<WorkflowStore['listExpiredSignals']>[0]): readonly ExpiredSignal[] {
+    const sql = `SELECT seq, name, id, event FROM pulsework_workflow_signal WHERE seq IN (
+      SELECT seq FROM pulsework_workflow_signal INDEXED BY pulsework_workflow_signal_until
+      WHERE until_ms <= ? AND seq > ? ORDER BY seq LIMIT ?) ORDER BY seq`;
+    return this.#prepareCached(sql)
+      .all(nowMs, afterSeq, limit)
+      .map((row) => ({
         key: { name: fromStorableText(String(row['name'])), id: fromStorableText(String(row['id'])) },
-        eventId,
-        name,
-      };
-    });
+        event: toInboxEvent(row),
+      }));
+  }
+
+  deleteBufferedSignals(seqs: readonly number[]): void {
+    const sql = 'DELETE FROM pulsework_workflow_signal WHERE seq IN (SELECT value FROM json_each(?))';
+    this.#prepareCached(sql).run(JSON.stringify(seqs));
   }
 
   listDueWorkflows({ names, versions, beforeMs, limit }: DueQuestion): readonly DueWorkflow[] {
@@ -436,8 +449,7 @@ export class WorkflowStatements {
   }
 
   /** @returns the number of workflows deleted */
-  purgeEndedWorkflows({ nowMs, endedBeforeMs, limit, names }: Parameters<WorkflowStore['purge']>[0]): number {
-    this.#prepareCached('DELETE FROM pulsework_workflow_signal WHERE until_ms <= ?').run(nowMs);
+  purgeEndedWorkflows({ endedBeforeMs, limit, names }: Parameters<WorkflowStore['purge']>[0]): number {
     const scope =
       names === undefined
         ? 'WHERE'

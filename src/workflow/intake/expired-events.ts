@@ -1,0 +1,47 @@
+// An early signal or cancellation whose workflow did not start in time returns to the event topic, marked as expired.
+// The topic's handler turns it into a dead letter, and a redrive of that letter sends the event again.
+import type { Delivery } from '../../core/handler/delivery.js';
+import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
+import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
+import { describeReservedSignalName } from '../../core/records/engine-signals.js';
+import { EXPIRY_EVENT_FORMAT } from '../../core/records/workflow-codec.js';
+import type { InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import { describeKey } from '../define/workflow-errors.js';
+import type { EventMessage } from '../events/event-message.js';
+import { givenIdOfSignal } from '../records/event-ids.js';
+import { decodeEvent } from '../records/inbox-item.js';
+import { shortHash } from '../values/run-values.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
+import { messageIdentityOf } from './trigger-events.js';
+
+/** Returns undefined for an event of the engine, and for an update, whose caller has had its timeout. */
+export function toExpiredEvent({ name: workflow, id }: WorkflowKey, stored: InboxEvent): EventMessage | undefined {
+  const { name, eventId, payload, startId, atMs } = stored;
+  const { kind } = decodeEvent(stored);
+  const pulseworkExpiryId = `expired/${shortHash([workflow, id, eventId])}/${atMs}`;
+  const address = { v: EXPIRY_EVENT_FORMAT, id, startId, pulseworkExpiryId } as const;
+  if (kind === 'cancel') return { ...address, kind, eventId };
+  if (kind !== 'signal' || describeReservedSignalName(name) !== undefined) return undefined;
+  return { ...address, kind, name, eventId: givenIdOfSignal(stored), payload };
+}
+
+export function isExpiredEvent({ payload, properties }: Delivery<EventMessage>): boolean {
+  return payload.pulseworkExpiryId !== undefined && properties[REDRIVE_COUNT_PROPERTY] === undefined;
+}
+
+/** Several workers may have published the event. Only its first copy becomes a dead letter. @throws store errors */
+export async function rejectExpiredEvent(
+  name: string,
+  delivery: Delivery<EventMessage>,
+  { records: { receipts } }: Pick<IntakeDependencies, 'records'>,
+): Promise<Outcome> {
+  const { id, kind, pulseworkExpiryId: expiryId = '' } = delivery.payload;
+  const copyId = `${expiryId}/${messageIdentityOf(delivery)}`;
+  if ((await receipts.has(expiryId)) && !(await receipts.has(copyId))) return success();
+  await receipts.add(copyId);
+  await receipts.add(expiryId);
+  const what = kind === 'cancel' ? 'cancellation' : 'signal';
+  return poison(
+    `workflow ${describeKey({ name, id })} did not start within 24 hours of this ${what}; start it, then redrive the message`,
+  );
+}
