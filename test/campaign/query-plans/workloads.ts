@@ -187,6 +187,8 @@ export async function runWorkflowCalls(store: WorkflowStore, id: string): Promis
   await store.read(key);
   await store.list({ status: 'blocked', limit: 100 });
   await store.sent((await store.takeOutgoing({ ...LEASE_REQUEST, limit: 20 })).map(({ messageId }) => messageId));
+  const expired = await store.listExpiredSignals({ nowMs: 100, afterSeq: 0, limit: 100 });
+  await store.deleteBufferedSignals(expired.map(({ event }) => event.seq));
   await store.purge({ nowMs: 100, endedBeforeMs: 500, limit: 100 });
   // The second finds nothing among the many expired workflows of another type, and the third finds few of its own.
   for (const [name, endedBeforeMs] of [

@@ -89,7 +89,7 @@ describe.each([
     const key = { name: 'job', id: '"a"' };
     await store.append(key, signal('e'), { nowMs: 0, keepMs: 1 });
 
-    expect(await store.takeExpiredSignals(1, 10)).toMatchObject([{ key }]);
+    expect(await store.listExpiredSignals({ nowMs: 1, afterSeq: 0, limit: 10 })).toMatchObject([{ key }]);
   });
 
   it('counts only the running workflows that wait for the same limiter as ahead in a queue', async () => {

@@ -10,7 +10,7 @@ import { storeWith } from '../../support/workflow/store-with.js';
 it.each<[string, (inner: WorkflowStore) => Partial<WorkflowStore>]>([
   ['read with since', (inner) => ({ read: (key) => inner.read(key, { since: { journalSeq: 0, inboxSeq: 0 } }) })],
   ['a page of stream batches', () => ({ readStream: async () => [] })],
-  ['takeExpiredSignals returns', () => ({ takeExpiredSignals: async () => [] })],
+  ['listExpiredSignals returns', () => ({ listExpiredSignals: async () => [] })],
 ])('the case "%s ..." rejects a faulty store', async (start, faults) => {
   const inner = closedAfterTest(memoryWorkflowStore());
   await inner.open();

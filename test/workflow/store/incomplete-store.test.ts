@@ -9,7 +9,7 @@ import { define } from '../../support/workflow/fleet-tools.js';
 const job = define('job', async () => 1);
 
 it.each([
-  ...['restore', 'delete', 'readStream', 'trimStream', 'countAhead', 'takeExpiredSignals'].map((member) => ({
+  ...['restore', 'delete', 'readStream', 'trimStream', 'countAhead', 'listExpiredSignals', 'deleteBufferedSignals'].map((member) => ({
     missing: member,
     change: { [member]: { value: undefined } },
   })),

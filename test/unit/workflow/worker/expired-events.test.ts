@@ -1,32 +1,54 @@
-// The warnings about early events that expired unread.
+// Which expired early events a worker publishes, reports or keeps.
 import { expect, it, vi } from 'vitest';
-import type { ExpiredSignal } from '../../../../src/ports/workflow-store.js';
+import { encodeValue } from '../../../../src/core/records/workflow-codec.js';
+import type { WorkflowEvent, WorkflowKey } from '../../../../src/ports/workflow-store.js';
 import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
-import { reportExpiredEvents } from '../../../../src/workflow/worker/expired-events.js';
+import { settleExpiredEvents } from '../../../../src/workflow/worker/expired-events.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
+import { testCodec } from '../../../support/workflow/test-codec.js';
 import { SILENT_LOGGER } from '../../../support/workflow/worker-parts.js';
 
-async function countWarnings(expired: ExpiredSignal[]): Promise<number> {
-  const { runs } = (await memoryRecords()).records;
-  vi.spyOn(runs, 'takeExpiredSignals').mockImplementation(async (_, limit) => expired.splice(0, limit));
-  const warn = vi.fn();
-  const pass = { runs, nowMs: 0, endedBeforeMs: 0, yieldToEventLoop: async () => undefined };
-  await reportExpiredEvents(pass, { ...SILENT_LOGGER, warn });
-  return warn.mock.calls.length;
+const ORDER = { name: 'order', id: 'a' };
+const RETENTION_MS = 1_000;
+const encrypted = { payload: encodeValue(1, testCodec()) };
+
+interface Case {
+  readonly name: string;
+  readonly key?: WorkflowKey;
+  readonly event?: Partial<WorkflowEvent>;
+  readonly nowMs?: number;
+  readonly isBrokerDown?: true;
+  readonly fate: 'published' | 'reported' | 'deleted' | 'kept';
 }
 
-it.each([
-  [101, 'fill more than a page', { name: 'order', id: 'a' }],
-  [2, 'name no workflow', undefined],
-])('each of %i expired signals is reported, although they %s', async (count, _, key) => {
-  const expired = Array.from({ length: count }, (_, i) => ({ key, eventId: `paid/${i}`, name: 'paid' }));
+it.each<Case>([
+  { name: 'signals', fate: 'published' },
+  { name: 'signals that the broker rejects', isBrokerDown: true, fate: 'kept' },
+  { name: 'signals of another service', key: { name: 'invoice', id: 'a' }, fate: 'kept' },
+  { name: 'signals whose key is missing', event: encrypted, fate: 'kept' },
+  { name: 'signals whose key stays missing', event: encrypted, nowMs: RETENTION_MS, fate: 'reported' },
+  { name: 'updates', event: { name: 'pulsework/update/add' }, fate: 'deleted' },
+  { name: 'answers for a callback key', key: recordKeyOf('callbackKey', 'order', 'a'), fate: 'reported' },
+  { name: 'events of a limiter', key: recordKeyOf('limiter', 'order', 'a'), fate: 'deleted' },
+])('more than a page of expired $name are $fate', async ({ key = ORDER, event, nowMs = 1, isBrokerDown, fate }) => {
+  const { records, store } = await memoryRecords();
+  const count = 101;
+  for (let index = 0; index < count; index++) {
+    await store.append(key, { kind: 'signal', name: 'paid', eventId: `paid/${index}`, ...event }, { nowMs: 0, keepMs: 1 });
+  }
+  const warn = vi.fn();
+  let published = 0;
 
-  expect(await countWarnings(expired)).toBe(count);
-});
+  await settleExpiredEvents(records, nowMs, {
+    logger: { ...SILENT_LOGGER, warn },
+    outgoing: { fullName: String, maxMessageBytes: () => Infinity },
+    ownNames: ['order'],
+    retentionMs: RETENTION_MS,
+    publishExpiredEvent: async () => !isBrokerDown && ++published > 0,
+    yieldToEventLoop: async () => undefined,
+  });
 
-it.each([
-  ['an expired answer for a callback key gets a warning', 'callbackKey', 1],
-  ['an expired event of a limiter gets no warning', 'limiter', 0],
-] as const)('%s', async (_, kind, count) => {
-  expect(await countWarnings([{ key: recordKeyOf(kind, 'main', 'a'), eventId: 'e', name: 'paid' }])).toBe(count);
+  const kept = (await store.listExpiredSignals({ nowMs, afterSeq: 0, limit: count })).length;
+  const none = { published: 0, reported: 0, kept: 0 };
+  expect({ published, reported: warn.mock.calls.length, kept }).toEqual(fate === 'deleted' ? none : { ...none, [fate]: count });
 });
