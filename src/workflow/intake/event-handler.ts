@@ -4,6 +4,7 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import { defineHandler, type HandlerDefinition } from '../../core/handler/handler-definition.js';
 import { defer, poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import type { WorkflowCodec } from '../../core/records/workflow-codec.js';
 import { hasHiddenIntegers } from '../../core/message/rounded-integers.js';
 import { MAX_SHARED_STARTS } from '../../ports/shared-starts.js';
@@ -19,7 +20,10 @@ import {
 import { WAKE_UP_TIME, barrierSentMs } from '../records/barrier-event.js';
 import { storePublishedEvent } from './call-receipts.js';
 import { deadLetterReason, outcomeOfStoreError, wakesWorkflow } from './event-intake.js';
+import { isExpiredEvent, rejectExpiredEvent } from './expired-events.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
+import type { IntakeResult } from './intake-result.js';
+import { isLateSignal } from './late-signals.js';
 import { messageIdentityOf } from './trigger-events.js';
 import { acceptRoundedEvent } from './rounded-values.js';
 import { withPayload } from './trigger-versions.js';
@@ -55,6 +59,9 @@ export function createEventHandler(
       const { payload, publishTimeMs } = delivery;
       if (isNewerFormat(payload)) return deferUntilWorkerUpgrade(name, delivery, deps());
       if (!decodedEvents.has(payload)) deps().plainDataWarning?.checkTopicEvent(name, payload, publishTimeMs);
+      if (isExpiredEvent(delivery)) {
+        return rejectExpiredEvent(name, delivery, deps()).catch((error: unknown) => outcomeOfStoreError(error, deps()));
+      }
       if (isUrgent(name, payload, deps())) barrierCount += 1;
       const handleEvent = hasHiddenIntegers(payload) ? handleWithRoundedIntegers : handle;
       return handleEvent(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
@@ -69,10 +76,19 @@ function isUrgent(name: string, event: EventMessage, { queuedCalls }: IntakeDepe
   return barrierSentMs(event) !== undefined && (event.pulseworkCallId !== undefined || queuedCalls.isRecovering(name));
 }
 
-/** A start needs an id, so that its redelivery cannot begin another run. */
-function ensureEventId(delivery: Delivery<EventMessage>): EventMessage {
-  const { payload } = delivery;
-  return payload.eventId === undefined ? { ...payload, eventId: messageIdentityOf(delivery) } : payload;
+function eventToStore(delivery: Delivery<EventMessage>): EventMessage {
+  const { payload, properties, publishTimeMs } = delivery;
+  // A start needs an id, so that its redelivery cannot begin another run.
+  const event = { ...payload, eventId: payload.eventId ?? messageIdentityOf(delivery), publishedMs: publishTimeMs };
+  // The receipt of a late signal must not stop its redrive.
+  const isRedrivenSignal = event.kind === 'signal' && properties[REDRIVE_COUNT_PROPERTY] !== undefined;
+  return isRedrivenSignal ? { ...event, pulseworkCallId: undefined } : event;
+}
+
+/** Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended. */
+function rejectionOf(name: string, event: EventMessage, result: IntakeResult): Error | undefined {
+  if (isLateSignal(event, result)) return deadLetterReason(name, event, { kind: 'stored', ignoreReason: 'ended' });
+  return event.kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, event, result) : undefined;
 }
 
 function deferUntilWorkerUpgrade(
@@ -127,13 +143,11 @@ async function handle(
       deps.queuedCalls.onTopicEvent(name, payload, publishTimeMs);
       const result = await storePublishedEvent(
         name,
-        { ...ensureEventId(delivery), publishedMs: publishTimeMs },
+        eventToStore(delivery),
         deps.telemetry.contextOf(properties),
         deps,
       );
-      // Like `signalWithStart`, a start that carries a signal is rejected if the workflow has ended.
-      const reason =
-        kind === 'start' || result.kind === 'invalid' ? deadLetterReason(name, payload, result) : undefined;
+      const reason = rejectionOf(name, payload, result);
       if (reason !== undefined && hasCodec && result.kind === 'invalid') {
         // A schema's message can quote the value, and the properties of a dead letter are not encoded.
         deps.logger.warn('workflow event rejected', {

@@ -45,6 +45,8 @@ export async function storeEvent(
       return rejectEvent(key, event, error, deps);
     }
     const valid = checked.event;
+    const overflow = await deps.unreadSignalLimit.check(key, valid, deps.records);
+    if (overflow !== undefined) return rejectEvent(key, event, overflow, deps);
     if (valid.kind === 'start') return await storeStart(key, valid, context, deps);
     if (valid.kind === 'result') return await answerResultRequest(key, valid, deps);
     if (valid.kind !== 'restart') return await appendEvent(key, valid, context, deps);

@@ -13,11 +13,14 @@ import type { ProgressFeed } from '../reporting/progress-feed.js';
 import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 import type { QueuedCalls } from './queued-calls.js';
 import type { StartRanks } from './start-ranks.js';
+import type { UnreadSignalLimit } from './unread-signal-limit.js';
 
 export interface IntakeDependencies {
   readonly records: WorkflowRecords;
   readonly queuedCalls: QueuedCalls;
   readonly startRanks: StartRanks;
+  readonly unreadSignalLimit: UnreadSignalLimit;
+  readonly retentionMs: number;
   /** The secrets that `ensureSeedSecret` has read from the store. */
   readonly seedSecretByWorkflow: Map<string, string>;
   readonly clock: Clock;

@@ -11,6 +11,7 @@ import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE, type TriggerById } from '../define/trig
 import { isStringMap, type EventMessage } from '../events/event-message.js';
 import { storeEvent, deadLetterReason } from './event-intake.js';
 import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import { findPurgedStartProblem, findUnservedStartProblem } from './ignored-starts.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
 import { judgeLateCancellation } from './late-cancellations.js';
@@ -29,8 +30,11 @@ export async function storeTriggerEvents(
   const results: [EventMessage, IntakeResult][] = [];
   try {
     for (const event of events) {
+      const key = { name, id: event.id };
+      const purged = event.kind === 'start' ? await findPurgedStartProblem(key, event, message, deps) : undefined;
+      if (purged !== undefined) return purged;
       const result = await storeTriggerEvent(name, event, message, deps);
-      const reason = deadLetterReason(name, event, result);
+      const reason = deadLetterReason(name, event, result) ?? (await findUnservedStartProblem(key, events, result, deps));
       if (reason !== undefined) return reason;
       // Beside a signal, a start is expected to find its workflow.
       if (result.kind === 'stored' && result.ignoreReason === 'exists' && events.every(isPlainStart)) {

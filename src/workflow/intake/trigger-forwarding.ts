@@ -23,6 +23,7 @@ import {
   type CallbackSubscription,
 } from './callback-triggers.js';
 import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
+import { withPublishTime } from './ignored-starts.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { isSkip } from './trigger-address.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
@@ -219,7 +220,10 @@ export async function forwardMessage(
     ...(ownEvents === undefined && { isUnread: true }),
   };
   const eventId = `${message.handler}/${messageIdentityOf(message)}/${message.publishTimeMs}`;
-  await triggerControllersOf(deps.records).send(key, { eventId, command, nowMs: deps.clock.now() });
+  const copy = { eventId, command, nowMs: deps.clock.now() };
+  if (await triggerControllersOf(deps.records).sendIfExists(key, copy)) return;
+  // The next delivery finds the version registered again, or gone.
+  throw new Error(`the triggers of version ${key.id} were removed while a message was forwarded to them`);
 }
 
 /** Returns the publish time of the oldest copy that waits for a version of this worker. @throws store errors */
@@ -315,7 +319,7 @@ async function applyCopy(
     ? await selectEvents(name, versions, [], deps)
     : await selectEventsOfVersion(workflow, versions, copy, deps);
   const events = selected.map((event) => (event.kind === 'start' ? { ...event, version } : event));
-  return storeTriggerEvents(name, events, message, deps);
+  return storeTriggerEvents(name, withPublishTime(events, copy.publishedMs), message, deps);
 }
 
 async function applyCopyOfAnswer(

@@ -20,6 +20,7 @@ import {
 } from './callback-triggers.js';
 import { outcomeOfStoreError } from './event-intake.js';
 import { ForwardingBacklogs } from './forwarding-backlog.js';
+import { withPublishTime } from './ignored-starts.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { isSkip } from './trigger-address.js';
 import { applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
@@ -115,7 +116,7 @@ async function handle(
     const events = await withAddedInputFields(selected, subscription, encoded, deps.presenceOf?.(name));
     const deferral = await guardAddedFields({ subscription, message, encoded }, events, targets.length > 0, deps);
     if (deferral !== undefined) return deferral;
-    const reason = await storeTriggerEvents(name, events, message, deps);
+    const reason = await storeTriggerEvents(name, withPublishTime(events, publishedMsOf(message)), message, deps);
     return reason === undefined ? { events } : poison(reason);
   };
   const skipped = versions.find((each) => each.skipped !== undefined)?.skipped;
