@@ -59,7 +59,7 @@ export const WORKFLOW_SET_UPS: Readonly<Record<string, SetUp>> = {
     async send(caller, id) {
       await start(caller, id);
       await caller.sleep(2 * ROUND_TRIPS_PER_STEP * caller.scale);
-      await caller.call((workflows) => workflows.signal(MAIN, id, 'approved', true));
+      await caller.call((workflows) => workflows.signal(MAIN, id, 'approved', true, { requireRunning: false }));
     },
   },
   'flow-children': {

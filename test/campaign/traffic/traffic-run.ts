@@ -180,7 +180,7 @@ class TrafficRun {
     if (this.#cell.setUp !== 'flow-signal') return;
     this.#fleet.clock.setTimer(seconds(2), () => {
       if (isBulk) void publish({ kind: 'signal', eventId: id, name: 'go', payload: 1 });
-      else void this.#client?.signal(WORKFLOW_NAME, id, 'go', 1);
+      else void this.#client?.signal(WORKFLOW_NAME, id, 'go', 1, { requireRunning: false });
     });
   }
 

@@ -151,7 +151,7 @@ class Operator {
         return void this.#ids.push(fork.id);
       }
       case 'signal':
-        return handle.signal('go');
+        return handle.signal('go', undefined, { requireRunning: false });
       case 'cancel':
         return handle.cancel();
       case 'terminate':

@@ -162,7 +162,7 @@ class ControlWorld implements WorkerPlace {
 function send(client: WorkflowClient, { call, id: eventId }: ControlCall): Promise<unknown> {
   switch (call) {
     case 'item':
-      return client.signal('main', 'A', 'item', eventId, { eventId });
+      return client.signal('main', 'A', 'item', eventId, { eventId, requireRunning: false });
     case 'cancel':
       return client.cancel('main', 'A');
     case 'digest':

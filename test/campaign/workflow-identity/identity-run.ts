@@ -199,7 +199,7 @@ class Caller {
     // A start that was queued in an outage goes first, so the fork may be of a later run, which never had the signal.
     const isOfThatRun = tokenOf((await this.#record(fork.id))!) === tokenOf(record);
     if (copied !== undefined && isOfThatRun) {
-      await this.#world.settled(fork.signal(copied.name, copied, { eventId: copied.eventId }));
+      await this.#world.settled(fork.signal(copied.name, copied, { eventId: copied.eventId, requireRunning: false }));
     }
   }
 

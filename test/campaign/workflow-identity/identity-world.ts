@@ -45,7 +45,7 @@ export class IdentityWorld {
       }),
     );
     const definitions = identityWorkflows(idReuse, ledger, this.clock, (id) =>
-      ledger.questions.push(() => this.workflows.signal('helper', id, 'go')),
+      ledger.questions.push(() => this.workflows.signal('helper', id, 'go', undefined, { requireRunning: false })),
     );
     const options = { leaseMs: seconds(30), scanIntervalMs: seconds(30), retentionMs: days(1) };
     this.workflows = await this.settled(

@@ -68,7 +68,9 @@ function newStore(): WorkflowStore {
 
 async function send(workflows: Workflows, { name, id, input, signal, isCancelled }: PlannedWorkflow): Promise<void> {
   const signalled = async (): Promise<void> => {
-    if (signal !== undefined) await workflows.signal(name, id, signal.name, signal.payload, { eventId: 'the signal' });
+    // A run can end before a later life sends its signal.
+    const options = { eventId: 'the signal', requireRunning: false };
+    if (signal !== undefined) await workflows.signal(name, id, signal.name, signal.payload, options);
   };
   if (signal?.isEarly === true) await signalled();
   await workflows.start(name, { id, input });

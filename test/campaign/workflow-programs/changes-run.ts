@@ -83,7 +83,7 @@ class ChangesWorld {
     else if (action === 'pay' || action === 'go') {
       if (action === 'go' && this.#signalsToSend-- <= 0) return;
       this.#signals.push(n);
-      await this.#settled(this.#handle.signal(action, { n }));
+      await this.#settled(this.#handle.signal(action, { n }, { requireRunning: false }));
     } else {
       const input = { n, isSlow: action === 'add slowly' };
       void this.#handle.update('add', input, { timeoutMs: seconds(20) }).then(
@@ -117,7 +117,7 @@ class ChangesWorld {
     } else if (status === 'blocked' && !this.#ledger.hasFix && error?.message.includes('a bug') === true) {
       await this.#clock.advanceBy(300);
       this.#ledger.hasFix = true;
-      await this.#settled(this.#handle.signal('wake'));
+      await this.#settled(this.#handle.signal('wake', undefined, { requireRunning: false }));
     }
     return (await this.#handle.describe())?.status;
   }
@@ -132,7 +132,7 @@ class ChangesWorld {
         return undefined;
       }
       if (status === 'running' && waits.some(({ name }) => name === 'close')) {
-        await this.#settled(this.#handle.signal('close'));
+        await this.#settled(this.#handle.signal('close', undefined, { requireRunning: false }));
       } else if (status === 'running' && this.#signalsToSend > 0) await this.#act('go');
       await this.#clock.advanceBy(600);
     }
