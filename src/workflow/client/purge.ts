@@ -33,6 +33,9 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
       }
     }
   }
+  for await (const page of records.bufferedSignals.expiredPages(Number.MAX_SAFE_INTEGER)) {
+    await records.bufferedSignals.delete(page.filter(({ key }) => key?.name === workflow));
+  }
   return count;
 }
 

@@ -28,7 +28,7 @@ type Cleanup =
   | 'with-type'
   /** Its user deletes it. Upkeep removes the pages and queries that a crash has left. */
   | 'after-use'
-  /** The store purges it at its expiry time. */
+  /** Upkeep deletes it after its expiry time. */
   | 'expiry';
 
 interface RecordKindRow {
@@ -81,6 +81,8 @@ export const RECORD_KINDS = {
   },
   /** How far each worker is behind on the topics of the triggers. */
   triggerLags: { prefix: 'pulsework/holds/', form: 'value', cleanup: 'with-type' },
+  /** For each topic of the triggers, the newest message whose run has been purged. */
+  purgedStarts: { prefix: 'pulsework/purged/', form: 'value', cleanup: 'with-type' },
   /** The patches, limits and schemas that the live workers have. */
   releases: { prefix: 'pulsework/presence/', form: 'value', cleanup: 'with-type' },
   /** The random part of the seeds that derive from a tick or a message. */
