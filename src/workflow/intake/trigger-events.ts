@@ -34,7 +34,8 @@ export async function storeTriggerEvents(
       const purged = event.kind === 'start' ? await findPurgedStartProblem(key, event, message, deps) : undefined;
       if (purged !== undefined) return purged;
       const result = await storeTriggerEvent(name, event, message, deps);
-      const reason = deadLetterReason(name, event, result) ?? (await findUnservedStartProblem(key, events, result, deps));
+      const reason =
+        deadLetterReason(name, event, result) ?? (await findUnservedStartProblem(key, events, result, deps));
       if (reason !== undefined) return reason;
       // Beside a signal, a start is expected to find its workflow.
       if (result.kind === 'stored' && result.ignoreReason === 'exists' && events.every(isPlainStart)) {

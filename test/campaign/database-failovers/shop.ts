@@ -66,7 +66,9 @@ export class Shop {
   }
 
   async endOrder(id: string, call: 'signal' | 'cancellation'): Promise<void> {
-    await (call === 'signal' ? this.#client.signal('order', id, 'ship', null, { requireRunning: false }) : this.#client.cancel('order', id));
+    await (call === 'signal'
+      ? this.#client.signal('order', id, 'ship', null, { requireRunning: false })
+      : this.#client.cancel('order', id));
     this.confirmed[call].add(id);
   }
 

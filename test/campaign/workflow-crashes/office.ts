@@ -47,6 +47,7 @@ export interface Seen {
   readonly violations: readonly string[];
   /** Ids on the topic of the story, each once. */
   readonly messageIds: readonly string[];
+  /** Not counting the signals that came after the end of their run. */
   readonly deadLetters: number;
   /** Events that are not acknowledged. */
   readonly backlog: number;
@@ -207,16 +208,23 @@ export class Office implements WorkerPlace {
     const isThere = (name: string): boolean => this.broker.topics().includes(this.broker.fullName(name));
     const messages =
       topic !== undefined && isThere(topic) ? await readTopic(this.broker, this.clock, topic, 'end') : [];
+    const letterTopics = this.#story.names.map((name) => `${eventTopicName(name)}-${EVENT_SUBSCRIPTION}-DLQ`);
+    const letters = [];
+    for (const name of letterTopics.filter(isThere))
+      letters.push(await readTopic(this.broker, this.clock, name, 'end'));
     return {
       workflows: workflows.filter((each) => each !== undefined),
       effects: this.#ledger.effects,
       violations: [...this.#steps.invariantViolations, ...this.#watch.violations],
       messageIds: [...new Set(messages.map(({ properties }) => properties['pulsework-message-id'] ?? ''))],
-      deadLetters: this.#story.names.filter((name) => isThere(`${eventTopicName(name)}-${EVENT_SUBSCRIPTION}-DLQ`))
-        .length,
+      deadLetters: letters.flat().filter((letter) => !isLateSignal(letter)).length,
       backlog: this.#backlog,
       processes: this.#processes,
       calls: this.#workers[0]?.calls ?? 0,
     };
   }
+}
+
+function isLateSignal({ properties }: { readonly properties: Readonly<Record<string, string>> }): boolean {
+  return Object.values(properties).some((text) => text.includes('has ended, so the signal was not delivered'));
 }

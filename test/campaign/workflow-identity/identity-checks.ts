@@ -58,7 +58,7 @@ function successorOfHolder({ id, order, holder }: Send, { stops, sends }: Identi
   // The handle of an earlier run stops nothing.
   const stop = stops
     .filter(({ through }) => through === undefined || [through.token, through.holder].includes(holder))
-    .find((each) => each.id === id && each.holder === holder);
+    .find((each) => each.id === id && [holder, undefined].includes(each.holder));
   return (
     stop &&
     sends.find((each) => each.id === id && each.token !== undefined && each.order > stop.order && each.order < order)

@@ -63,7 +63,11 @@ export async function durableRun(program: Program, times: readonly number[]): Pr
       await clock.advanceBy(startMs + atMs - clock.now());
       const name = program.events.find((event) => event.atMs === atMs)?.name;
       if (name !== undefined) {
-        await settled(name === 'cancel' ? handle.cancel({ force: true }) : handle.signal(name, { items: [atMs] }, { requireRunning: false }));
+        await settled(
+          name === 'cancel'
+            ? handle.cancel({ force: true })
+            : handle.signal(name, { items: [atMs] }, { requireRunning: false }),
+        );
       }
       observed.states.push({ atMs, trace: await settled(traceAt(atMs).catch(String)) });
     }

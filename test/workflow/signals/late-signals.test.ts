@@ -32,11 +32,14 @@ it.each(['card', 'declined'])('signal() rejects after the end of a run that was 
   await expect(handle.signal('paid', 'again')).rejects.toMatchObject(rejection);
 });
 
-it.each([{ eventId: 'first' }, { requireRunning: false }])('signal() with %j resolves after the end', async (options) => {
-  const { fleet } = await afterEnd('card');
+it.each([{ eventId: 'first' }, { requireRunning: false }])(
+  'signal() with %j resolves after the end',
+  async (options) => {
+    const { fleet } = await afterEnd('card');
 
-  await expect(fleet.workflows.signal(order, 'A', 'paid', 'card', options)).resolves.toBeUndefined();
-});
+    await expect(fleet.workflows.signal(order, 'A', 'paid', 'card', options)).resolves.toBeUndefined();
+  },
+);
 
 describe('during a store outage', () => {
   async function signalDuringOutage(options: object) {

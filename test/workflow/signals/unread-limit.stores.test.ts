@@ -57,7 +57,10 @@ inVirtualTime('signals that outgrow the heap block their run, which a larger wor
     error: { message: expect.stringContaining('raise --max-old-space-size, or terminate the run') },
   });
 
-  await Promise.all([workflows.terminate(upload, 'dropped'), workflows.signal(upload, 'dropped', 'page', 'last', { requireRunning: false })]);
+  await Promise.all([
+    workflows.terminate(upload, 'dropped'),
+    workflows.signal(upload, 'dropped', 'page', 'last', { requireRunning: false }),
+  ]);
   await fleet.advanceBy(1);
   expect((await workflows.history(upload, 'dropped'))?.record.status).toBe('terminated');
   workflows = await restart(1e9);

@@ -9,10 +9,12 @@ import { define } from '../../support/workflow/fleet-tools.js';
 const job = define('job', async () => 1);
 
 it.each([
-  ...['restore', 'delete', 'readStream', 'trimStream', 'countAhead', 'listExpiredSignals', 'deleteBufferedSignals'].map((member) => ({
-    missing: member,
-    change: { [member]: { value: undefined } },
-  })),
+  ...['restore', 'delete', 'readStream', 'trimStream', 'countAhead', 'listExpiredSignals', 'deleteBufferedSignals'].map(
+    (member) => ({
+      missing: member,
+      change: { [member]: { value: undefined } },
+    }),
+  ),
   { missing: 'changes.watch, changes.announce', change: { changes: { value: undefined } } },
   { missing: 'changes.announce', change: { changes: { value: { watch: () => () => undefined } } } },
 ])('a worker, a client and a test fleet refuse a store that lacks $missing', async ({ missing, change }) => {

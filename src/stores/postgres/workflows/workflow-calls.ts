@@ -18,7 +18,9 @@ import {
   toJsonOrNull,
   newWorkflowColumns,
   serializeWorkflowKey,
-  toWorkflowIndexKey, isHashedKey } from './workflow-rows.js';
+  toWorkflowIndexKey,
+  isHashedKey,
+} from './workflow-rows.js';
 
 /** The optional parts of the write statement. */
 export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes' | 'stream';

@@ -5,7 +5,9 @@ import type {
   OutgoingRequest,
   TextMatch,
   WorkflowKey,
-  WorkflowRecord, WorkflowStore } from '../../../ports/workflow-store.js';
+  WorkflowRecord,
+  WorkflowStore,
+} from '../../../ports/workflow-store.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
@@ -52,7 +54,11 @@ export class WorkflowStatements {
   }
 
   /** Reads the inbox and journal of a leased workflow. */
-  readInboxAndJournal(number: unknown, isKnown: boolean, { omits, maxJournalBytes, maxInboxBytes }: AcquireRequest): Statement {
+  readInboxAndJournal(
+    number: unknown,
+    isKnown: boolean,
+    { omits, maxJournalBytes, maxInboxBytes }: AcquireRequest,
+  ): Statement {
     const withJournal = !isKnown && omits?.journal !== true;
     const text = `SELECT ${selectInboxSql(this.#eventsTable, `$1::bigint AND ${omits?.inbox !== true}`, '$3::float8')},
       ${selectJournalSql(this.#journalTable, '$1::bigint', '$2::float8', String(withJournal))}`;

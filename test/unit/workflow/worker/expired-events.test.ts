@@ -34,7 +34,11 @@ it.each<Case>([
   const { records, store } = await memoryRecords();
   const count = 101;
   for (let index = 0; index < count; index++) {
-    await store.append(key, { kind: 'signal', name: 'paid', eventId: `paid/${index}`, ...event }, { nowMs: 0, keepMs: 1 });
+    await store.append(
+      key,
+      { kind: 'signal', name: 'paid', eventId: `paid/${index}`, ...event },
+      { nowMs: 0, keepMs: 1 },
+    );
   }
   const warn = vi.fn();
   let published = 0;
@@ -50,5 +54,7 @@ it.each<Case>([
 
   const kept = (await store.listExpiredSignals({ nowMs, afterSeq: 0, limit: count })).length;
   const none = { published: 0, reported: 0, kept: 0 };
-  expect({ published, reported: warn.mock.calls.length, kept }).toEqual(fate === 'deleted' ? none : { ...none, [fate]: count });
+  expect({ published, reported: warn.mock.calls.length, kept }).toEqual(
+    fate === 'deleted' ? none : { ...none, [fate]: count },
+  );
 });
