@@ -18,7 +18,10 @@ const orderAwaiting = (signal: string) =>
     version: 1,
     input: z.null(),
     triggers: [signalOn(payments, { signal, id: ({ payload }) => payload.orderId })],
-    run: async (flow) => [await flow.signal(signal), await flow.signal(signal, { timeoutMs: minutes(1) })],
+    run: async (flow) => [
+      await flow.signal(signal),
+      (await flow.signal(signal, { timeoutMs: minutes(1) })) ?? 'no other',
+    ],
   });
 
 async function startShop(signal = 'paid', workflowCodec?: WorkflowCodec) {
@@ -57,7 +60,7 @@ it.each([
   await redrive();
   await pay();
   await fleet.advanceBy(minutes(5));
-  expect(await handle.describe()).toMatchObject({ status: 'completed', result: ['card 4242', undefined] });
+  expect(await handle.describe()).toMatchObject({ status: 'completed', result: ['card 4242', 'no other'] });
 });
 
 it('a signal that a trigger has sent reaches a run that starts days later only by a redrive', async () => {
@@ -70,7 +73,7 @@ it('a signal that a trigger has sent reaches a run that starts days later only b
 
   await redrive();
 
-  expect((await handle.describe())?.result).toEqual([{ orderId: 'A', cents: 500 }, undefined]);
+  expect((await handle.describe())?.result).toEqual([{ orderId: 'A', cents: 500 }, 'no other']);
 });
 
 it('the redrive of an expired cancellation cancels the run', async () => {

@@ -15,9 +15,8 @@ const upload = define('upload', async (flow) => {
   }
 });
 
-inVirtualTime('a run with 32 MiB of unread signals rejects the next, but can be terminated', async (fleet) => {
+inVirtualTime('a run with 32 MiB of unread signals rejects the next, and can be terminated', async (fleet) => {
   const workflows = await fleet.worker([upload], NO_SCANS);
-  await workflows.pause(upload);
   await workflows.start(upload, { id: 'a', input: null });
   const store = fleet.newStore();
   await store.open();

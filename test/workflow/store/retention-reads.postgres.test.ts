@@ -34,12 +34,16 @@ async function storeReports(store: WorkflowStore): Promise<void> {
 
 function purgeReports(store: WorkflowStore): Promise<void> {
   const { runs } = WorkflowRecords.of(store, { clock: { now: () => 9 } });
-  return purgeExpiredWorkflows('report', {
-    runs,
-    nowMs: 9,
-    endedBeforeMs: 5,
-    yieldToEventLoop: () => Promise.resolve(),
-  });
+  return purgeExpiredWorkflows(
+    'report',
+    {
+      runs,
+      nowMs: 9,
+      endedBeforeMs: 5,
+      yieldToEventLoop: () => Promise.resolve(),
+    },
+    async () => true,
+  );
 }
 
 test('retention downloads no input or result of the expired workflows or their parents', async ({ postgres }) => {

@@ -20,7 +20,11 @@ async function storeOf(...workflows: Partial<WorkflowRecord>[]) {
     restore,
     /** @returns the ids of the remaining bills */
     purgeBills: async () => {
-      await purgeExpiredWorkflows('bill', { runs: records.runs, nowMs: 200, endedBeforeMs: 100, yieldToEventLoop });
+      await purgeExpiredWorkflows(
+        'bill',
+        { runs: records.runs, nowMs: 200, endedBeforeMs: 100, yieldToEventLoop },
+        async () => true,
+      );
       return (await records.runs.listOutlines({ name: 'bill', limit: 10 })).map(({ id }) => id).toSorted();
     },
   };

@@ -29,6 +29,7 @@ it.each([
     versions: () => [runnableWorkflow('job', { limits: { concurrency: 1 } })],
     wake: (key) => void woken.push(key),
     deadLettersOf: () => expect.unreachable(),
+    publishExpiredEvent: async () => true,
     yieldToEventLoop: async () => undefined,
   }).runIfDue();
 

@@ -26,6 +26,9 @@ it.each<[string, number, object, boolean]>([
   await clock.advanceBy(nowMs);
 
   await new StoreUpkeep({
+    owner: 'worker',
+    outgoing: { fullName: String, maxMessageBytes: () => Infinity },
+    publishExpiredEvent: async () => true,
     records,
     clock,
     logger: { debug: ignore, info: ignore, warn, error: warn },
