@@ -16,8 +16,6 @@ export interface Patches {
   shouldContinue?(hasLargeHistory: boolean): boolean;
   /** The answer to each name that the code has asked for. */
   readonly answers: ReadonlyMap<string, boolean>;
-  /** The recorded patches that the code has not asked for. */
-  readonly ignored: readonly string[];
   /** Only where patches are commands. Call it before the next command gets its number. */
   skipRemoved?(): void;
   /** Returns the entries of the patches that are not recorded yet. The caller must record them. */
@@ -31,10 +29,6 @@ export interface PatchHost {
   block(sentence: string): void;
   blockOnMisuse(sentence: string): void;
 }
-
-/** Without the `patches` option, a removed condition and a rollback look the same, so this cannot block the workflow. */
-export const IGNORED_PATCH_WARNING: string =
-  'workflow history has a patch that the code does not ask for: this is expected if the flow.patched() condition was removed, but after a rollback the workflow is switching to the unpatched code';
 
 /** Records the turn in which `flow.shouldContinue()` became true. A definition does not declare it. */
 export const LARGE_HISTORY_PATCH: string = 'pulsework/should-continue';
@@ -74,14 +68,12 @@ export class RecordedPatches implements Patches {
   readonly #lastFinishedTurn: number;
   readonly #answers: Map<string, boolean> = new Map();
   readonly #unrecorded: Pick<EntryOfKind<'patch'>, 'name' | 'turn' | 'declared'>[] = [];
-  readonly #unlisted: readonly string[];
 
   constructor(host: PatchHost, journal: readonly JournalEntry[], lastFinishedTurn: number, keptTurns?: KeptTurns) {
     this.#host = host;
     this.#keptTurns = keptTurns;
     this.#lastFinishedTurn = lastFinishedTurn;
     for (const { name, turn } of entriesOfKind(journal, 'patch')) this.#turnByRecordedName.set(name, turn);
-    this.#unlisted = unlistedPatches(host.workflow, journal).map(({ name }) => name);
     // Workers that still have the condition must take the same path.
     for (const name of new Set(host.workflow.options.patches?.retired)) {
       if (!this.#turnByRecordedName.has(name)) this.#unrecorded.push({ name, turn: 0, declared: 'retired' });
@@ -90,12 +82,6 @@ export class RecordedPatches implements Patches {
 
   get answers(): ReadonlyMap<string, boolean> {
     return this.#answers;
-  }
-
-  get ignored(): readonly string[] {
-    const isReached = (name: string): boolean =>
-      this.#turnByRecordedName.has(name) || this.#keptTurns?.patches.has(name) === true;
-    return this.#unlisted.filter((name) => isReached(name) && this.#answers.get(name) !== true);
   }
 
   isPatched(name: string): boolean {

@@ -19,7 +19,6 @@ export class CommandPatches implements Patches {
   readonly #reusedResults: ReusedResults | undefined;
   /** The first answer for each name. */
   readonly #answers: Map<string, boolean> = new Map();
-  readonly #skipped: Set<string> = new Set();
 
   constructor(host: CommandPatchHost, reusedResults: ReusedResults | undefined) {
     this.#reusedResults = reusedResults;
@@ -28,10 +27,6 @@ export class CommandPatches implements Patches {
 
   get answers(): ReadonlyMap<string, boolean> {
     return this.#answers;
-  }
-
-  get ignored(): readonly string[] {
-    return [...this.#skipped].filter((name) => this.#answers.get(name) !== true);
   }
 
   /** True if the patch is recorded here, or replay has reached the end of the journal. */
@@ -75,7 +70,6 @@ export class CommandPatches implements Patches {
       const skipped = this.#host.createCommand(recorded.name);
       skipped.resolve(undefined);
       commands.push(skipped);
-      this.#skipped.add(recorded.name);
     }
   }
 }
