@@ -163,6 +163,9 @@ test('a dropped field is no rename if the running release has the same default b
     );
   const fleet = await startFleet(enrolling(Enrolment.extend({ room: z.string() })), 1);
   await fleet.publish('enrolled', { id: 'ann', room: 'A' });
+  await fleet.settled();
+  // An unfinished run would wait for the field.
+  await fleet.workflows.signal('course', 'ann', 'passed');
   expect(await verdictOf(fleet, enrolling(Enrolment))).toMatchObject(passes());
   expect(await verdictOf(fleet, enrolling(Enrolment.extend({ hall: z.string().default('main') })))).toMatchObject(
     passes(/messages of .* ignores their "room", and expects the optional "hall",/),
