@@ -41,7 +41,7 @@ test('a refusal stops a retry and its dry run, and --from repeats the work', asy
     }
   }
   expect((await run('retry video a --from 0 --keep-finished')).code).toBe(2);
-  expect((await run('retry video a --from 0 --dry-run')).stdout).toContain('may run again (2)');
+  expect((await run('retry video a --from 0 --dry-run')).stdout).toContain('may run again (3)');
 
   expect((await run('retry-all video --from 0 --yes')).code).toBe(0);
 

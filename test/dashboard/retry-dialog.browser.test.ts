@@ -11,7 +11,7 @@ import { createRepairShop } from '../support/workflow/repair-shop.js';
 
 const browser = useBrowser();
 
-test('the retry dialog shows a skipped cleanup, and offers the step that avoids it', async (context) => {
+test('the retry dialog shows a refusal, and takes the step that answers it', async (context) => {
   const { world, definitions } = createRepairShop();
   const { board, workflows, reaches } = await openShop(context, { definitions });
   await workflows.start('video', { id: 'V-1', input: 'announce' });
@@ -21,11 +21,10 @@ test('the retry dialog shows a skipped cleanup, and offers the step that avoids 
   const dialog = page.locator('dialog');
 
   await page.getByRole('button', { name: 'Retry', exact: true }).click();
-  await dialog.getByText('skips the cleanup that followed it: step "delete server"').waitFor();
-  await dialog.getByRole('button', { name: 'Retry anyway' }).waitFor();
+  await dialog.getByText('step "delete server" has finished').waitFor();
   await expectAccessible(page);
   await screenshots(page, 'workflows-retry-dialog');
-  await dialog.getByLabel('Retry from').selectOption({ label: 'step "create server"' });
+  await dialog.getByLabel('First step to run again').fill('create server');
   await dialog.getByText('may run again (2): step "render", step "delete server"').waitFor();
   await dialog.getByRole('button', { name: 'Retry', exact: true }).click();
 
@@ -33,34 +32,38 @@ test('the retry dialog shows a skipped cleanup, and offers the step that avoids 
   expect([world.created, world.servers.size]).toEqual([2, 0]);
 });
 
-test('the retry dialogs name the compensated steps, and offer the one that a scope has undone', async (context) => {
+test('the retry dialogs keep finished work on request, and name the compensated steps', async (context) => {
   const shop = new PayingShop();
-  const purchase = define('purchase', (flow) => shop.fulfil(flow));
+  const purchase = define('purchase', async (flow) => {
+    await shop.pay(flow, `charge ${flow.id}`);
+    await shop.work(flow, `pack ${flow.id}`);
+    await shop.work(flow, `ship ${flow.id}`, { failsOn: 1 });
+  });
   const { board, workflows, reaches } = await openShop(context, { definitions: [purchase] });
-  await workflows.start(purchase, { id: 'A-1', input: null });
-  await reaches('purchase', 'A-1', 'failed');
-  shop.isFixed = true;
-  const page = await browser.open(context, board, '/workflows');
-  const dialog = page.locator('dialog');
-  const kept = dialog.getByText('A scope has compensated step "charge"');
-
-  for (const button of ['Retry all matches', 'Retry 1 selected']) {
-    await page.getByRole('button', { name: button }).click();
-    await dialog.getByText('Compensated work of 1 ended workflow runs again: step "reserve".').waitFor();
-    await kept.waitFor();
-    await page.keyboard.press('Escape');
-    await page.getByLabel('Select this page').check();
+  for (const id of ['A', 'B']) {
+    await workflows.start(purchase, { id, input: null });
+    await reaches('purchase', id, 'failed');
   }
-  await page.getByRole('link', { name: 'A-1', exact: true }).click();
-  await page.getByRole('button', { name: 'Retry', exact: true }).click();
-  await dialog.getByText('Compensated work runs again, with new idempotency keys: step "reserve".').waitFor();
-  await kept.waitFor();
-  await dialog.getByLabel('Retry from').selectOption({ label: 'step "charge"' });
-  await dialog.getByText('keys: step "reserve", step "charge".').waitFor();
-  await dialog.getByRole('button', { name: 'Retry', exact: true }).click();
+  shop.ledger.length = 0;
+  const page = await browser.open(context, board, '/workflows/purchase/A');
+  const dialog = page.locator('dialog');
 
+  await page.getByRole('button', { name: 'Retry', exact: true }).click();
+  await dialog.getByText('step "pack A" has finished').waitFor();
+  await dialog.getByLabel('Keep the finished work').check();
+  await dialog.getByText('Compensated work runs again, with new idempotency keys: step "charge A".').waitFor();
+  await dialog.getByRole('button', { name: 'Retry', exact: true }).click();
   await showsStatus(page, 'completed');
-  expect(shop.ledger.slice(-3)).toEqual(['reserve 2', 'charge 2', 'ship 1']);
+
+  await page.goto(`${board.url}#/workflows`);
+  await page.getByRole('button', { name: 'Retry all matches' }).click();
+  await dialog.getByText('step "pack B" has finished').waitFor();
+  await dialog.getByRole('button', { name: 'Keep their finished work' }).click();
+  await dialog.getByText('Compensated work of 1 ended workflow runs again: step "charge B".').waitFor();
+  await dialog.getByRole('button', { name: 'Retry 1 workflow' }).click();
+  await reaches('purchase', 'B', 'completed');
+
+  expect(shop.ledger).toEqual(['charge A 2', 'ship A 2', 'charge B 2', 'ship B 2']);
 });
 
 test('the fork dialog names the signals that the fork would wait for, and can deliver them', async (context) => {
@@ -85,7 +88,7 @@ test('the fork dialog names the signals that the fork would wait for, and can de
   expect(world.captures).toEqual(['a 3007', 'b 37']);
 });
 
-test('the retry dialogs name a step that gets a new key, and leave out a cancelled workflow', async (context) => {
+test('the retry dialogs name a step that "from" gives a new key, and leave out a cancelled workflow', async (context) => {
   const timeOut = () => Promise.reject(new Error('no answer'));
   const options = { onCancel: 'finish', redelivery: { maxDeliveries: 1 } } as const;
   const job = define('job', (flow) => withCleanup(flow.signal('go'), () => flow.step('charge', timeOut, options)));
@@ -103,12 +106,12 @@ test('the retry dialogs name a step that gets a new key, and leave out a cancell
     await page.getByRole('button', { name: button }).click();
     await dialog.getByText('Left out because they were cancelled: withdrawn.').waitFor();
     await dialog.getByRole('button', { name: 'Retry 1 workflow' }).waitFor();
-    await warning.waitFor();
     await page.keyboard.press('Escape');
     await page.getByLabel('Select this page').check();
   }
   await page.getByRole('link', { name: 'paid', exact: true }).click();
   await page.getByRole('button', { name: 'Retry', exact: true }).click();
+  await dialog.getByLabel('First step to run again').fill('charge');
   await warning.waitFor();
   expect((await withdrawn.describe())?.retries).toBeUndefined();
 });

@@ -293,12 +293,12 @@ test('each dialog that retries or forks names the finished work that it repeats'
   const expectWarning = async (button: string, repeats: string, from?: string): Promise<void> => {
     await page.getByRole('button', { name: button, exact: true }).click();
     if (from !== undefined) await dialog.getByLabel('First step to run again').fill(from);
-    await dialog.getByText(`may run again ${repeats}.`).waitFor();
+    await dialog.getByText(repeats).waitFor();
     await page.keyboard.press('Escape');
     await dialog.waitFor({ state: 'detached' });
   };
-  const later = '(1): step "pay Bob"';
-  const all = '(2): step "plan", step "pay Bob"';
+  const later = 'may still stand: step "pay Bob" has finished.';
+  const all = 'may run again (2): step "plan", step "pay Bob".';
 
   await expectWarning('Retry all matches', later);
   await page.getByLabel('Select this page').check();

@@ -42,8 +42,6 @@ export function defineSaga(api: typeof core & typeof workflow, ledger: SagaLedge
         return chargeKey;
       };
       const hasScope = plan === 'declined-card' || plan === 'scope-bug';
-      // A retry repeats this step. Without it, the retry receives the scope's earlier results in their recorded order.
-      if (hasScope && /[13579]$/.test(flow.id)) await flow.step('reserve', () => null, { compensate: () => null });
       const chargeKey = await (hasScope ? flow.scope('pay', chargeCard).catch(() => charge('debit')) : charge('debit'));
       await flow.step('check address', async () => (await ledger.isCorrected(flow.id)) || api.poison(WRONG_ADDRESS));
       await flow.signal('packed');

@@ -2,6 +2,7 @@
 import type { WorkflowClient, WorkflowRecord } from 'pulsework/workflow';
 import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
 import { scattered } from '../../support/seeded.js';
+import { isAccepted } from '../refused-retries.js';
 import { effectsLeftBy } from './audit.js';
 import { BY_HAND, type Ledger } from './ledger.js';
 
@@ -51,7 +52,7 @@ export class Operator {
         return send('mark-done');
       }
       case 'unknown-effect': {
-        if (question.canRetry && this.#random() < 0.5) return send('retry');
+        if (question.canRetry && this.#random() < 0.5 && (await isAccepted(send('retry')))) return 'retry';
         const parcel = this.#ledger.parcels.get(key);
         if (parcel === undefined) return send('mark-failed');
         parcel.state = 'recalled';

@@ -16,6 +16,7 @@ import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { Worker, type FaultStep, type WorkerPlace } from '../workflow-crashes/worker.js';
+import { isAccepted } from '../refused-retries.js';
 import { generateControl, type ControlCall, type ControlProgram } from './control-program.js';
 import { ControlLedger, ControlState, controlWorkflows } from './control-workflows.js';
 
@@ -87,7 +88,9 @@ class ControlWorld implements WorkerPlace {
         return { ...report, forked: await this.#outcome(reader, 'B') };
       }
       if (first.record?.endedMs === undefined) return report;
-      await Promise.all([reader.retry('main', 'A'), clock.advanceBy(seconds(11))]);
+      const retry = isAccepted(reader.retry('main', 'A', { keepFinished: true }));
+      await clock.advanceBy(seconds(11));
+      if (!(await retry)) return report;
       return { ...report, retried: await this.#outcome(reader, 'A') };
     } finally {
       await Promise.all([runtime.close(), clock.advanceBy(seconds(60))]);

@@ -195,7 +195,8 @@ class Caller {
         message && !earlier.includes(message.label) && this.#ledger.readers.get(message.label)?.has(tokenOf(record)),
     )?.message;
     const forkId = `${FORK_ID_PREFIX}${this.#ledger.nextOrder()}`;
-    const fork = await this.#world.settled(workflows.fork(NAME, id, { id: forkId }));
+    const fork = await this.#world.settled(unlessRefused(workflows.fork(NAME, id, { id: forkId })));
+    if (fork === undefined) return;
     // A start that was queued in an outage goes first, so the fork may be of a later run, which never had the signal.
     const isOfThatRun = tokenOf((await this.#record(fork.id))!) === tokenOf(record);
     if (copied !== undefined && isOfThatRun) {

@@ -6,6 +6,7 @@ import { FakeClock, replayHistory } from 'pulsework/testing';
 import { Workflows, memoryWorkflowStore, type ExtendedHandle } from 'pulsework/workflow';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { scattered } from '../../support/seeded.js';
+import { isAccepted } from '../refused-retries.js';
 import { generateChanges, type Action, type ChangesProgram, type Line } from './changes-program.js';
 import { ChangesLedger, changingWorkflows, type Outcome } from './changes-workflow.js';
 
@@ -29,6 +30,7 @@ class ChangesWorld {
   readonly #violations: string[] = [];
   readonly #signals: number[] = [];
   readonly #answers = new Map<number, 'confirmed' | 'refused' | 'rejected'>();
+  #isRefused = false;
   #signalsToSend: number;
   #calls = 0;
   #handle!: ExtendedHandle;
@@ -108,12 +110,12 @@ class ChangesWorld {
       // Callers read their answers, and children end.
       await this.#clock.advanceBy(seconds(1));
       this.#ledger.deploy += this.#ledger.count('retry') % 2;
-      const retried = this.#handle.retry();
+      const retried = isAccepted(this.#handle.retry({ keepFinished: true }));
       let isDone = false;
       retried.finally(() => (isDone = true)).catch(ignore);
       await this.#clock.advanceBy(0);
       await this.#clock.advanceUntil(() => isDone, { stepMs: 200, maxMs: seconds(20) });
-      await retried;
+      this.#isRefused = !(await retried);
     } else if (status === 'blocked' && !this.#ledger.hasFix && error?.message.includes('a bug') === true) {
       await this.#clock.advanceBy(300);
       this.#ledger.hasFix = true;
@@ -125,6 +127,11 @@ class ChangesWorld {
   async #complete(): Promise<Outcome | undefined> {
     for (let round = 0; round < MAX_ROUNDS; round++) {
       await this.#recover();
+      if (this.#isRefused) {
+        refusals.count += 1;
+        this.#checkRepeats();
+        return undefined;
+      }
       const { status, waits = [], result, error } = (await this.#handle.describe()) ?? {};
       if (status === 'completed') return result as Outcome;
       if (status === 'blocked' && (this.#ledger.hasFix || error?.message.includes('a bug') !== true)) {

@@ -186,7 +186,8 @@ export function changingWorkflows(program: ChangesProgram, ledger: ChangesLedger
       await Promise.all(lanes);
       await report('shipped');
     } catch (error) {
-      if (!(error instanceof TypeError)) await report('failed');
+      // This report makes the retry refuse, so most programs leave it out.
+      if (!(error instanceof TypeError) && program.sharesNames) await report('failed');
       throw error;
     }
     await flow.signal('close');

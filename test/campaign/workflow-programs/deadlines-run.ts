@@ -5,6 +5,7 @@ import { replayHistory, testWorkflow, type FakeClock } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow, type RunningStep } from 'pulsework/workflow';
 import { z } from 'zod';
 import { codeOf } from '../../support/workflow/ledger-workflow.js';
+import { isAccepted } from '../refused-retries.js';
 import {
   generateDeadlines,
   type Bound,
@@ -69,7 +70,7 @@ class DeadlineWorld {
         this.violations.add(`history does not replay: ${String(problem)}`),
       );
       if (bounded === 'workflow') return;
-      await test.retry(main, 'A');
+      if (!(await isAccepted(test.retry(main, 'A', { keepFinished: true })))) return;
       await test.advanceBy(minutes(1));
       const retried = await test.describe(main, 'A');
       if (retried?.status !== 'completed') this.violations.add(`retry does not complete: ${retried?.error?.message}`);

@@ -6,6 +6,7 @@ import { FakeClock } from 'pulsework/testing';
 import { Workflows, memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
+import { isAccepted } from '../refused-retries.js';
 import type { Arrival, Saga } from './saga.js';
 import { Ledger, SagaState, sagaChild, sagaWorkflow } from './saga-workflow.js';
 
@@ -124,7 +125,9 @@ export async function runSaga(saga: Saga, seed: number): Promise<SagaReport> {
     waiting = [];
     ledger.outage = first.status === 'failed' ? 'none' : 'all';
     if (first.status === 'failed') {
-      await Promise.all([handle.retry(), clock.advanceBy(seconds(11))]);
+      const retry = isAccepted(handle.retry({ keepFinished: true }));
+      await clock.advanceBy(seconds(11));
+      if (!(await retry)) return report;
       return { ...report, retried: await outcomeOf('A') };
     }
     const from = ledger.attempts.findLast(({ round }) => round === saga.runs)?.name;

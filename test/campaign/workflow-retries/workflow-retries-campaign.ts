@@ -17,6 +17,7 @@ import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
 import { Worker, type WorkerPlace } from '../workflow-crashes/worker.js';
+import { isAccepted } from '../refused-retries.js';
 
 const logger = consoleLogger({ level: 'silent' });
 const updates = { add: { input: z.number(), result: z.number() } };
@@ -130,16 +131,13 @@ function perform({ label, keys, failsAt, applied }: Task, key: string) {
 }
 
 /** A fork is also refused if a crash has left a step in doubt. @returns undefined if the retry is refused too */
-async function rerun(failed: Handle, triesFork: boolean): Promise<Handle | undefined> {
-  const options = { keepFinished: true };
-  const fork = triesFork ? await failed.fork({ ...options, id: `${failed.id}+` }).catch(ignoreRefusal) : undefined;
-  if (fork === undefined) return failed.retry(options).then(() => failed, ignoreRefusal);
-  await failed.delete();
-  return fork;
-}
-
-function ignoreRefusal(error: unknown): undefined {
-  if (!String(error).includes('has work that may still stand')) throw error;
+async function rerun(client: WorkflowClient, failed: Handle, triesFork: boolean): Promise<Handle | undefined> {
+  const id = `${failed.id}+`;
+  if (triesFork && (await isAccepted(failed.fork({ id, keepFinished: true })))) {
+    await failed.delete();
+    return client.handle(contract, id);
+  }
+  return (await isAccepted(failed.retry({ keepFinished: true }))) ? failed : undefined;
 }
 
 async function drive(
@@ -153,7 +151,7 @@ async function drive(
   deepStrictEqual([await handle.update('add', 1, patient), await handle.update('add', 2, patient)], [1, 3]);
   for (let left = lanes.flat().length; left > 0; left--) {
     if (await handle.result(patient).catch(() => false)) break;
-    const next = await rerun(handle, random() >= 0.7);
+    const next = await rerun(client, handle, random() >= 0.7);
     if (next === undefined) {
       ok(sharesNames, 'keepFinished was refused, although each step has its own name');
       return deepStrictEqual(

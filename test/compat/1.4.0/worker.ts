@@ -153,7 +153,7 @@ async function resume(): Promise<object> {
   results['reports'] = runs.filter((name) => name.startsWith('report'));
   results['refunds'] = runs.filter((name) => name.startsWith('refund')).sort();
   for (const id of ['refused', 'unknown']) {
-    const response = await fetch(`${board.url}api/workflows/repeats?name=remittance&id=${id}&action=retry`, {
+    const response = await fetch(`${board.url}api/workflows/repeats?name=remittance&id=${id}&action=retry&from=0`, {
       headers: { 'x-pulsework-token': TOKEN },
     });
     results[`remittance ${id} may have had an effect`] = 'newKeys' in ((await response.json()) as object);

@@ -68,7 +68,8 @@ describe('an order that could not ship', () => {
     expect(await shop.outcome()).toEqual({ status: 'terminated', balance: PRICE });
     shop.bank.recover();
 
-    await shop.order().retry();
+    await expect(shop.order().retry()).rejects.toThrow('has an unfinished compensation');
+    await shop.order().retry({ from: 'charge' });
 
     expect(await shop.outcome()).toEqual(PAID);
   });

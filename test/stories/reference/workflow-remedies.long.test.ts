@@ -443,6 +443,7 @@ it("a fork from a callback's name has a token of its own", async () => {
   const fleet = await startFleet(running(order(approve)));
   await start(fleet);
   await fleet.advanceBy(minutes(1));
+  await fleet.workflows.terminate('order', 'A-1');
   await fleet.workflows.handle('order', 'A-1').fork({ id: 'A-2', from: 'approval' });
   await fleet.restart();
   await fleet.workflows.resolve(tokenById.get('A-2')!, 'approved');

@@ -82,10 +82,7 @@ it("onStepExhausted: 'fail' lets the schedule continue after the last attempt of
   expect(ticks.size).toBeGreaterThanOrEqual(5);
 });
 
-it.each([
-  [3, 'no limit', undefined],
-  [1, 'a concurrency of 1', { concurrency: 1 }],
-])("three retried ticks of overlap 'queue' run %i at a time with %s", async (expected, _, limits) => {
+it("three failed ticks of overlap 'queue' are retried one at a time", async () => {
   const billing = { isUp: false, active: 0, peak: 0 };
   async function bill({ sleep }: FleetProcess) {
     if (!billing.isUp) return poison('billing is down');
@@ -94,19 +91,20 @@ it.each([
     return billing.active--;
   }
   const fleet = await startFleet(
-    release(
-      (flow, process) => flow.step('bill', () => bill(process)),
-      { everyMs: minutes(5), overlap: 'queue' },
-      { limits },
-    ),
+    release((flow, process) => flow.step('bill', () => bill(process)), { everyMs: minutes(5), overlap: 'queue' }),
   );
   await fleet.advanceBy(minutes(16));
   billing.isUp = true;
-  for (const { id } of await fleet.workflows.list({ status: 'failed' })) await fleet.workflows.retry('job', id);
-  await fleet.advanceBy(minutes(2));
+  for (const left of [3, 2, 1]) {
+    const [first, ...others] = await fleet.workflows.list({ status: 'failed' });
+    expect(others).toHaveLength(left - 1);
+    await fleet.workflows.retry('job', first!.id);
+    for (const { id } of others) await expect(fleet.workflows.retry('job', id)).rejects.toThrow('one run at a time');
+    await fleet.advanceBy(seconds(40));
+  }
 
   expect(await fleet.workflows.list({ status: 'completed' })).toHaveLength(3);
-  expect(billing.peak).toBe(expected);
+  expect(billing.peak).toBe(1);
 });
 
 it('a schedule that keeps its id runs each tick once through a change and its rollback', async () => {

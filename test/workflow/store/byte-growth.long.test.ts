@@ -140,7 +140,7 @@ const FEATURES: Readonly<Record<string, Feature>> = {
       await expect(handle.result()).rejects.toThrow('away');
       await handle.fork({ id: 'b' });
       await readLog(world, 'b');
-      await handle.retry();
+      await handle.retry({ from: 0 });
       await readLog(world);
     },
   },

@@ -38,13 +38,14 @@ export const retriedInBulk: Drill = {
     repairOthers();
     await shop.workflows.handle('checkout', 'forked').fork({ id: 'copy' });
     await site.untilStatus('checkout', 'copy', 'completed');
-    const selection = startedSince(since);
+    // The skipped original of the fork makes the commands exit with 1.
+    const selection = { ...startedSince(since), mayFail: true };
 
     // The courier still fails for one run.
-    await site.paste(retryAll, selection);
-    await site.expectEffects({ failed: [...REFUNDED, ...REFUNDED], forked: [...REFUNDED, ...SHIPPED, ...SHIPPED] });
+    const outputs = await site.paste(retryAll, selection);
+    for (const { output } of outputs) assert.match(output, /Skipped: .*fork "copy" is completed/);
+    await site.expectEffects({ failed: [...REFUNDED, ...REFUNDED], forked: [...REFUNDED, ...SHIPPED] });
     section.requireWarning('charges a refunded order again', retryAll);
-    section.requireWarning('warns of the fork but repeats its work', retryAll);
     await untilAll(site, ['failed'], 'failed');
 
     repairCourier();
@@ -53,7 +54,7 @@ export const retriedInBulk: Drill = {
     await expectAtEnd(site, 'checkout', {
       older: REFUNDED,
       failed: [...REFUNDED, ...REFUNDED, ...SHIPPED],
-      forked: [...REFUNDED, ...SHIPPED, ...SHIPPED],
+      forked: [...REFUNDED, ...SHIPPED],
       retrying: SHIPPED,
     });
     section.requireWarning('also retries the runs that have failed again', retryAll);

@@ -83,10 +83,14 @@ export const restartedRuns: Drill = {
     await workflows.start('routing', { id: 'rerouted', input: 'rerouted' });
     await site.untilStatus('routing', 'rerouted', 'failed');
     repairCourier();
-    await site.paste(retry, { names: { 'shipping A-1': 'routing rerouted' }, mayFail: true });
+    const rerouted = { names: { 'shipping A-1': 'routing rerouted' } };
+    for (const { output } of await site.paste(retry, { ...rerouted, mayFail: true })) {
+      assert.match(output, /step "label" has finished.*--keep-finished/);
+    }
+    await site.paste(section.block(1), rerouted);
     await site.untilStatus('routing', 'rerouted', 'blocked');
     await site.paste(terminate, { names: { 'checkout A-1': 'routing rerouted' } });
-    await site.paste(retry, { names: { 'shipping A-1': 'routing rerouted --from book-air' } });
+    await site.paste(section.block(2), { names: { ...rerouted.names, pack: 'book-air' } });
     const firstRun = ['charge', 'book-road', 'label', 'label', 'refund'];
     await expectAtEnd(site, 'routing', {
       rerouted: [...firstRun, 'charge', 'book-air', 'book-air', 'label', 'label', 'ship'],
@@ -101,32 +105,29 @@ export const restartedRuns: Drill = {
     await site.paste(retry, { names: { 'shipping A-1': 'parent family' } });
     await expectAtEnd(site, 'parent', { family: [...SHIPPED, 'ship', 'mail'] });
     assert.equal(countKeys(site, 'ship', 'family'), 1);
-    section.requireWarning('A step that a termination interrupted keeps its key', retry);
+    section.requireWarning('A step that may have had its effect keeps its idempotency key', retry);
   },
 };
 
 export const refundedInScope: Drill = {
-  title: 'an order that a scope has refunded is charged again before it ships, by both routes',
+  title: 'an order that a scope has refunded is refused, and charged again before it ships',
   sections: [HEADING],
   service,
   async run(site) {
-    const retry = site.section(HEADING).block(0);
-    const terminate = site.section('A cancelled workflow does not end', 'repair-steps').block(0);
+    const section = site.section(HEADING);
     const workflows = await startShipping(site);
     const failed = [...REFUNDED, 'apologize'];
-    for (const id of ['with-from', 'blocked']) await workflows.start('scoped', { id, input: id });
-    await expectAtEnd(site, 'scoped', { 'with-from': failed, blocked: failed });
+    await workflows.start('scoped', { id: 'refunded', input: 'refunded' });
+    await expectAtEnd(site, 'scoped', { refunded: failed });
     await site.deploy('fixed');
+    const names = { 'shipping A-1': 'scoped refunded', pack: 'charge' };
 
-    const [dryRun] = await site.paste(retry, { names: { 'shipping A-1': 'scoped blocked' }, mayFail: true });
-    assert.match(dryRun!.output, /from.*charge/);
-    await site.untilStatus('scoped', 'blocked', 'blocked');
-    await site.expectEffects({ blocked: failed });
-    await site.paste(terminate, { names: { 'checkout A-1': 'scoped blocked' } });
-    await site.paste(retry, { names: { 'shipping A-1': 'scoped blocked' } });
-    await site.paste(retry, { names: { 'shipping A-1': 'scoped with-from --from charge' } });
+    for (const { output } of await site.paste(section.block(0), { names, mayFail: true })) {
+      assert.match(output, /step "apologize" has finished/);
+    }
+    await expectAtEnd(site, 'scoped', { refunded: failed });
+    await site.paste(section.block(2), { names });
 
-    const shipped = [...failed, 'charge', 'ship'];
-    await expectAtEnd(site, 'scoped', { 'with-from': shipped, blocked: shipped });
+    await expectAtEnd(site, 'scoped', { refunded: [...failed, 'charge', 'ship'] });
   },
 };

@@ -1,0 +1,12 @@
+// Campaigns do not look before they retry, so a refusal is one of their right outcomes.
+
+/** @returns false if the retry or fork is refused for standing work */
+export function isAccepted(rerun: Promise<unknown>): Promise<boolean> {
+  return rerun.then(
+    () => true,
+    (error: unknown) => {
+      if (!String(error).includes('has work that may still stand')) throw error;
+      return false;
+    },
+  );
+}
