@@ -308,7 +308,7 @@ async function applyCopy(
   let versions: readonly VersionEvents[];
   try {
     const decoded = withPayload(message, await decodeForTrigger(subscription.first, encoded));
-    versions = (await eventsByVersion(subscription, decoded, () => encoded, deps.logger)).map((each) => ({
+    versions = (await eventsByVersion(subscription, decoded, () => encoded)).map((each) => ({
       ...each,
       events: applyCreationHooks(name, each.events, message, deps),
     }));

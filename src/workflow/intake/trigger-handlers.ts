@@ -103,7 +103,7 @@ async function handle(
   const encoded = (): ArrivedMessage => encodedOf(message);
   let versions: readonly VersionEvents[];
   try {
-    versions = await eventsByVersion(subscription, message, encoded, deps.logger);
+    versions = await eventsByVersion(subscription, message, encoded);
   } catch (error) {
     // The functions depend only on the message, so a retry would fail again.
     return forwardUnread(name, readPlan, message, poison(toError(error)), deps);

@@ -29,7 +29,6 @@ export async function withoutRepeatedTransform(
   trigger: TriggerById,
   workflow: DeclaredWorkflow,
   payload: TriggerPayload,
-  _logger?: unknown,
 ): Promise<EventMessage> {
   const { options } = workflow;
   const isStart = trigger.kind === 'start';

@@ -6,7 +6,6 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import type { EncodedPayload } from '../../core/message/codec.js';
 import { revealRoundedIntegers } from '../../core/message/rounded-integers.js';
 import type { Skip } from '../../core/outcome/outcome.js';
-import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { decodePayload, DecodeFailure } from '../../runtime/base/payload.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
@@ -124,7 +123,6 @@ export async function eventsByVersion(
   subscription: TriggerSubscription,
   message: Delivery,
   encoded: () => EncodedPayload,
-  logger?: Logger,
 ): Promise<VersionEvents[]> {
   const results = await readByVersion(subscription, message, encoded, async ({ workflow, triggers }, own) => {
     const events: EventMessage[] = [];
@@ -133,7 +131,7 @@ export async function eventsByVersion(
       const event = await eventOf(trigger, own, workflow);
       const payload = { output: own.payload, readUnparsed: () => decodeWithoutSchema(trigger, encoded()) };
       if (isSkip(event)) skipped ??= event;
-      else events.push(await withoutRepeatedTransform(event, trigger, workflow, payload, logger));
+      else events.push(await withoutRepeatedTransform(event, trigger, workflow, payload));
     }
     return { events, skipped };
   });

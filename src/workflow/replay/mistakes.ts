@@ -4,7 +4,7 @@ import { hasErrorClass } from '../../core/base/error-class.js';
 import { isError, toError } from '../../core/base/errors.js';
 import { findRefusedValue } from '../../core/base/refused-value.js';
 import { FORMAT_BY_FEATURE } from '../../core/records/journal-features.js';
-import { readFormatVersion, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { formatOfEntry, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import {
   isOperationFailure,
@@ -47,7 +47,7 @@ export class Mistakes {
   expect(journal: readonly JournalEntry[]): void {
     this.#lastFinishedTurn = lastFinishedTurn(journal, true);
     for (const entry of journal) {
-      this.#isMarked ||= (readFormatVersion(entry) ?? 0) >= FORMAT_BY_FEATURE.blockedMistake;
+      this.#isMarked ||= formatOfEntry(entry) >= FORMAT_BY_FEATURE.blockedMistake;
       if (entry.kind !== 'command' || entry.corrects === undefined) continue;
       this.#correctionCountByAt.set(entry.corrects, (this.correctionCountOf(entry.corrects) ?? 0) + 1);
     }
@@ -119,8 +119,8 @@ export class Mistakes {
     const wasBlocked = this.#host.problem !== undefined;
     const remedy = command.scope === undefined ? 'catch the error' : 'catch the error inside its scope';
     const reason = toError(toError(first).cause).message;
-    if (!this.block(`${describeCommand(command)} was rejected; correct the value, or ${remedy}: ${reason}`))
-      return false;
+    const sentence = `${describeCommand(command)} was rejected; correct the value, or ${remedy}: ${reason}`;
+    if (!this.block(sentence)) return false;
     if (!wasBlocked) this.rejectedCommands = errors.flatMap((error) => this.#commandByRejection.get(error) ?? []);
     return true;
   }
@@ -136,7 +136,7 @@ function errorsIn(thrown: unknown): readonly unknown[] {
   const errors = new Set([thrown]);
   for (const error of errors) {
     if (!isError(error) || !hasErrorClass(error, AggregateError)) continue;
-    for (const part of [(error as AggregateError).errors].flat()) errors.add(part);
+    for (const part of [error.errors].flat()) errors.add(part);
   }
   return [...errors];
 }

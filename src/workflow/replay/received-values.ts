@@ -93,11 +93,10 @@ export class ReceivedValues {
    */
   async blockOnSecondTransform(wait: Command, stored: unknown, checked: ParseResult): Promise<boolean> {
     if (!('parsed' in checked)) return false;
-    const transformed = findTransformedFields(stored, checked.parsed.value);
+    const output = checked.parsed.value;
+    const transformed = findTransformedFields(stored, output);
     // The wait may add a transform of its own, and one such as `trim()` does no harm twice.
-    const repeated = this.#topicSchemasOf(wait).map((schema) =>
-      findRepeatedTransforms(schema, checked.parsed.value, transformed),
-    );
+    const repeated = this.#topicSchemasOf(wait).map((schema) => findRepeatedTransforms(schema, output, transformed));
     const [path] = (await Promise.all(repeated)).flat();
     if (path === undefined) return false;
     const remedy = `the schema of its trigger's topic has run, so remove the transform from the "payload" option of the wait`;
