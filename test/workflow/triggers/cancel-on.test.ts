@@ -93,6 +93,14 @@ describe('a cancellation that precedes its start', () => {
     expect([await statusOf('a'), bookings.effectsOf('a')]).toEqual(['cancelled', []]);
     expect(fleet.deadLetters(cancellations)).toEqual([]);
   });
+
+  it('becomes a dead letter of the event topic if its run never starts', async () => {
+    const { fleet, cancel } = await started(new Bookings().define());
+    await cancel('a');
+    await fleet.advanceBy(hours(26));
+
+    expect(fleet.deadLetters('pulsework-workflow-booking')).toMatchObject([{ payload: { id: 'a', kind: 'cancel' } }]);
+  });
 });
 
 describe('a repeated cancellation', () => {
