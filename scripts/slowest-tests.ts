@@ -205,7 +205,7 @@ export const SLOWEST_TESTS: readonly string[] = [
   'test/workflow/replay/histories.stores.test.ts',
   'test/workflow/replay/recorded-decisions.stores.test.ts',
   'test/workflow/reruns/compensated-results.stores.test.ts',
-  'test/workflow/reruns/kept-sleep.test.ts',
+  'test/workflow/reruns/restarted-sleeps.test.ts',
   'test/workflow/reruns/reruns.stores.test.ts',
   'test/workflow/reruns/retry-and-update.test.ts',
   'test/workflow/reruns/retry-crashes.stores.test.ts',

@@ -311,6 +311,7 @@ incident(
     }
     const waiting = await workflows.start('ingest', { id: 'wait', input: 'wait' });
     await workflows.signal('ingest', 'fork', 'go', 'early');
+    await waiting.terminate();
     expect(await (await waiting.fork({ id: 'fork' })).result()).toBe('early');
   },
 );
