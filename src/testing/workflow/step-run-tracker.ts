@@ -1,6 +1,6 @@
 // Tracks which workflow steps ran and which results the store recorded.
 import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow-store.js';
-import { idempotencyKeyOf } from '../../workflow/events/workflow-ids.js';
+import { idempotencyKeyOf, toSendableKey } from '../../workflow/events/workflow-ids.js';
 
 /** One execution of a step function. */
 export interface StepRunRecord {
@@ -23,7 +23,7 @@ export class StepRunTracker {
 
   recordRun(run: StepRunRecord): void {
     this.runs.push(run);
-    if (this.#completedStepKeys.has(run.idempotencyKey)) {
+    if (this.#completedStepKeys.has(toSendableKey(run.idempotencyKey))) {
       this.invariantViolations.push(
         `${run.step} of ${run.workflow} ${run.id} ran again after its result had been recorded`,
       );
@@ -54,7 +54,7 @@ export class StepRunTracker {
     if (answer.writeVersion === write.expectedVersion) return answer;
     this.journalEntryCount += write.entries.length;
     if (record !== undefined) {
-      for (const { at } of ends) this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed }, at));
+      for (const { at } of ends) this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed, hasSendableKeys: true }, at));
     }
     return answer;
   }

@@ -3,10 +3,15 @@ import type { KeptKey } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 
+/** Payment providers accept up to 255 characters, and `fetch` accepts only these in a header. */
+const SENDABLE_KEY_PATTERN = /^[!-~\x80-\xff][\t -~\x80-\xff]{0,254}$/;
+
 interface RunIdentity {
   readonly record: Pick<WorkflowRecord, 'name' | 'id' | 'run'>;
   /** Distinguishes workflows that reuse an id after retention. */
   readonly idSeed?: string | undefined;
+  /** See `toSendableKey`. Runs that began before release 2.0 keep their keys. */
+  readonly hasSendableKeys?: boolean | undefined;
   readonly commands?: readonly { readonly keptKey: KeptKey | undefined }[];
 }
 
@@ -36,8 +41,16 @@ function escapeSlashes(id: string): string {
 }
 
 /** @param at the command index of the step or compensation */
-export function idempotencyKeyOf({ record: { name, id, run }, idSeed, commands }: RunIdentity, at: number): string {
-  return commands?.[at]?.keptKey?.key ?? `${name}/${id}/${run}/${at}${seedSuffix(idSeed)}`;
+export function idempotencyKeyOf({ record, idSeed, hasSendableKeys, commands }: RunIdentity, at: number): string {
+  const kept = commands?.[at]?.keptKey?.key;
+  if (kept !== undefined) return kept;
+  const key = `${record.name}/${record.id}/${record.run}/${at}${seedSuffix(idSeed)}`;
+  return hasSendableKeys === true ? toSendableKey(key) : key;
+}
+
+/** Returns a hash of a key that no HTTP header can hold. JSON keeps unpaired surrogates apart. */
+export function toSendableKey(key: string): string {
+  return SENDABLE_KEY_PATTERN.test(key) ? key : sha256(JSON.stringify(key));
 }
 
 /** A derived id is `name/id/run/at`. In a fork, its `id` may be that of the original. */

@@ -1,14 +1,22 @@
 // Reads the idempotency key of a step from its journal.
 import { MIN_INITIAL_FORMAT_BY_RULE } from '../../core/records/journal-features.js';
-import { formatOfEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
+import { formatOfEntry, isCommandEntry, type JournalEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 
+/** The marker precedes the first command; see `replay/sendable-keys.ts`. */
+export function recordsSendableKeys(journal: readonly JournalEntry[]): boolean {
+  const first = journal.find((entry) => isCommandEntry(entry) || 'hasSendableKeys' in entry);
+  return first !== undefined && 'hasSendableKeys' in first;
+}
+
 /** The idempotency key that a recorded step received. */
 export function recordedKeyOf(
-  { record, journal: [first] }: Pick<WorkflowSnapshot, 'record' | 'journal'>,
+  { record, journal }: Pick<WorkflowSnapshot, 'record' | 'journal'>,
   { at, keptKey }: CommandEntry,
 ): string {
+  const [first] = journal;
   const isSeeded = first === undefined || formatOfEntry(first) >= MIN_INITIAL_FORMAT_BY_RULE.seededIds;
-  return keptKey?.key ?? idempotencyKeyOf({ record, idSeed: isSeeded ? record.seed : undefined }, at);
+  const idSeed = isSeeded ? record.seed : undefined;
+  return keptKey?.key ?? idempotencyKeyOf({ record, idSeed, hasSendableKeys: recordsSendableKeys(journal) }, at);
 }
