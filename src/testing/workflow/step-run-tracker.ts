@@ -54,7 +54,8 @@ export class StepRunTracker {
     if (answer.writeVersion === write.expectedVersion) return answer;
     this.journalEntryCount += write.entries.length;
     if (record !== undefined) {
-      for (const { at } of ends) this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed, hasSendableKeys: true }, at));
+      for (const { at } of ends)
+        this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed, hasSendableKeys: true }, at));
     }
     return answer;
   }

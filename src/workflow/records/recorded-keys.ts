@@ -1,6 +1,11 @@
 // Reads the idempotency key of a step from its journal.
 import { MIN_INITIAL_FORMAT_BY_RULE } from '../../core/records/journal-features.js';
-import { formatOfEntry, isCommandEntry, type JournalEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
+import {
+  formatOfEntry,
+  isCommandEntry,
+  type JournalEntry,
+  type CommandEntry,
+} from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { idempotencyKeyOf } from '../events/workflow-ids.js';
 

@@ -30,10 +30,15 @@ export interface ResolvedStepPolicy {
 /** What a step of `flow.map` is for. The steps of one call share their `map`. */
 export type MapRole = { readonly name: string; readonly itemCount: number } & (
   | { readonly kind: 'start' }
-  | { readonly kind: 'item'; readonly map: MapSlots; readonly index: number; readonly item: unknown;
- readonly items: readonly unknown[];
- /** Taken before the step can change its item. Undefined for a string or a number. */
- readonly objectHash: string | undefined }
+  | {
+      readonly kind: 'item';
+      readonly map: MapSlots;
+      readonly index: number;
+      readonly item: unknown;
+      readonly items: readonly unknown[];
+      /** Taken before the step can change its item. Undefined for a string or a number. */
+      readonly objectHash: string | undefined;
+    }
 );
 
 export interface MapSlots {

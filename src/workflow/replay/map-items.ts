@@ -4,12 +4,18 @@ import { historyMismatchText } from '../../core/base/released-texts.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { EntryOfKind } from '../../core/records/decoded-entry.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { toStoredValue } from '../define/plain-value.js';
 import { shortHash } from '../values/run-values.js';
 import type { Command } from './command.js';
+import type { MapRole } from './command-specs.js';
 import { isStep } from './commands/step.js';
 
 const MAX_SHOWN_ITEM_LENGTH = 100;
 const REMEDY = 'restore the list, and make the change inside a step or behind flow.patched()';
+
+const objectHashesByList = new WeakMap<readonly unknown[], ReadonlySet<string | undefined>>();
+
+type ItemRole = Extract<MapRole, { kind: 'item' }>;
 
 interface MapRun {
   readonly commands: readonly Command[];
@@ -26,9 +32,10 @@ export function withMapFacts(run: MapRun, entry: JournalEntry): JournalEntry {
     return entry.kind === 'completed' && role.kind === 'item' ? withItemOfFork(run, role.item, entry) : entry;
   }
   if (entry.kind === 'completed') {
-    return role.kind === 'item' && isScalar(role.item)
-      ? { ...entry, inputHash: hashOf(role.item) }
-      : { ...entry, itemCount: role.itemCount };
+    if (role.kind === 'start') return { ...entry, itemCount: role.itemCount };
+    const { item, itemCount, objectHash } = role;
+    if (isScalar(item)) return { ...entry, inputHash: hashOf(item) };
+    return { ...entry, itemCount, ...(objectHash !== undefined && { objectHash }) };
   }
   if (role.kind === 'start' || (entry.kind !== 'failed' && entry.kind !== 'stuck')) return entry;
   const item = describeItem(role.item, role.index, command.context.redact);
@@ -56,18 +63,38 @@ export function findListChange(command: Command, entry: EntryOfKind<'completed'>
   const role = isStep(command) ? command.step.mapRole : undefined;
   // A retry may have a new list, as long as the items whose results it keeps are the same.
   if (role === undefined || (role.kind === 'start' && entry.keptMs !== undefined)) return undefined;
-  const { itemCount = 0, inputHash } = entry;
+  const { itemCount = 0 } = entry;
   if (role.itemCount < itemCount) {
     return historyMismatchText(
       `${itemCount} items for map ${JSON.stringify(role.name)}, but the code has ${role.itemCount}; ${REMEDY}`,
     );
   }
-  if (role.kind === 'start' || inputHash === undefined || !isScalar(role.item) || hashOf(role.item) === inputHash) {
-    return undefined;
-  }
+  if (role.kind === 'start' || !isForAnotherItem(role, entry)) return undefined;
   return historyMismatchText(
     `a result for another item at index ${role.index} of map ${JSON.stringify(command.name)}; ${REMEDY}`,
   );
+}
+
+function isForAnotherItem(role: ItemRole, { inputHash, objectHash }: EntryOfKind<'completed'>): boolean {
+  if (isScalar(role.item)) return inputHash !== undefined && hashOf(role.item) !== inputHash;
+  // A deploy may change an object, but the object must not turn up at another index.
+  return objectHash !== undefined && role.objectHash !== objectHash && objectHashesOf(role.items).has(objectHash);
+}
+
+function objectHashesOf(items: readonly unknown[]): ReadonlySet<string | undefined> {
+  const hashes = objectHashesByList.get(items) ?? new Set(items.map(objectHashOf));
+  objectHashesByList.set(items, hashes);
+  return hashes;
+}
+
+/** Returns undefined for a string, a number, and an item that is not plain data, such as a function. */
+export function objectHashOf(item: unknown): string | undefined {
+  if (isScalar(item)) return undefined;
+  try {
+    return shortHash(toStoredValue(item, 'an item'));
+  } catch {
+    return undefined;
+  }
 }
 
 function describeItem(item: unknown, index: number, redact: Redact | undefined): string {

@@ -11,6 +11,7 @@ import type { MapOptions, RunningStep } from '../define/step-options.js';
 import type { MapSlots, StepSpec } from './command-specs.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import type { SettlingRule } from './settling-rule.js';
+import { objectHashOf } from './map-items.js';
 import { createStepSpec } from './step-command.js';
 
 const DEFAULT_CONCURRENCY = 10;
@@ -95,7 +96,16 @@ export class Maps {
     const runItem = (index: number): Promise<unknown> =>
       issue(name, () => ({
         ...createStepSpec(name, (context) => run(items[index], context), stepOptions),
-        mapRole: { kind: 'item', name, itemCount: items.length, map, index, item: items[index] },
+        mapRole: {
+          kind: 'item',
+          name,
+          itemCount: items.length,
+          map,
+          index,
+          item: items[index],
+          items,
+          objectHash: objectHashOf(items[index]),
+        },
       }));
     const map = new ItemPool({
       name,

@@ -50,7 +50,9 @@ export function buildEndWithoutRunningCode(
       : timedOutError('the workflow', timeoutMs);
   const error = { name: 'WorkflowError', code: cause.code, message: cause.message };
   const outgoing = rows.buildParentResultRows(record, { error });
-  return { change: { status, error }, entries: [{ kind: 'ended', atMs, status, error }], outgoing };
+  const wasBlocked = status === 'terminated' && record.status === 'blocked';
+  const entry = { kind: 'ended', atMs, status, error, ...(wasBlocked && { wasBlocked }) } as const;
+  return { change: { status, error }, entries: [entry], outgoing };
 }
 
 export async function buildRunEnd(
