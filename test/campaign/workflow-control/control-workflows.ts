@@ -60,6 +60,8 @@ export function controlWorkflows(program: ControlProgram, ledger: ControlLedger,
       version: 1,
       input: ControlState,
       timeoutMs: program.timeoutMs,
+      // No operator answers a rollback that waits at a step which a timeout has stopped.
+      onStepExhausted: 'fail',
       run: (flow, state) => new ControlRun(flow, state, ledger, clock).run(program),
     }),
     defineWorkflow({

@@ -1,7 +1,7 @@
 // What a retry refuses, what its refusal offers, and what each answer does.
 import { hours, minutes, poison, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { ExtendedFlow, RetryWorkflowOptions } from 'pulsework/workflow';
+import { Workflows, memoryWorkflowStore, type ExtendedFlow, type RetryWorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { PayingShop } from '../../support/workflow/paying-shop.js';
@@ -131,6 +131,17 @@ describe('standing work in a child', () => {
 
     expect(await rerun(() => test.retry('part', 'P', KEEP))).toEqual(['failed', 'charge 2', 'ship 2']);
     expect(await retry()).toEqual(['completed']);
+  });
+
+  it('is found by the worker of a child that the client cannot read', async () => {
+    const { test, shop, retry } = await failedOrder((flow) => flow.child('foreign', null));
+    const definitions = [define('foreign', (flow) => packAndShip(flow, shop))];
+    const store = memoryWorkflowStore();
+    await Promise.all([Workflows.start({ runtime: test.runtime, store, definitions }), test.advanceBy(minutes(1))]);
+    expect(shop.ledger).toContain('refund charge 1');
+
+    expect(await retry()).toEqual(['failed']);
+    expect((await test.describe('order', 'A'))?.error?.message).toContain('step "pack" has finished');
   });
 
   it('is assumed if the history of the child is gone', async () => {

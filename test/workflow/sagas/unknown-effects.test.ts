@@ -2,6 +2,7 @@
 import { dependencyDown, minutes, poison, seconds } from 'pulsework';
 import type { ExtendedFlow, ExtendedStep, StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
+import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
 import { running } from '../../stories/support/story.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
@@ -260,6 +261,19 @@ describe('a retry that goes forward', () => {
 
     expect(await statusAfter(seconds(5))).toBe('failed');
     expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
+  });
+
+  it('has a dry run that advises no `from` for a step that a scope has undone', async () => {
+    const { fleet, handle, statusAfter } = await startShipping(async (flow, each) => {
+      const upgrade = () => each.book(flow, 'upgrade').then(() => Promise.reject(flow.failure('sold out')));
+      await flow.scope('upgrade', upgrade).catch(() => undefined);
+      await ship(flow, each);
+    });
+    await statusAfter(minutes(15));
+
+    const { text } = await fleet.run(describeRerun(fleet.workflows, (await handle().describe())!, { kind: 'retry' }));
+
+    expect(text).toMatch(/^The retry undoes nothing(?!.*"from")/);
   });
 
   it('has no fork as an alternative, which would ship with a new key', async () => {
