@@ -235,7 +235,8 @@ async function resume(): Promise<void> {
     results[id] = await workflows.handle(order, id).result().catch(codeOf);
   }
   for (const id of ['retried', 'forked']) results[id] = await workflows.handle(rerun, id).result();
-  await workflows.retry(order, 'failed');
+  // The oldest releases did not record that a step had refused its work, so its effect is in doubt.
+  await workflows.retry(order, 'failed').catch(() => workflows.retry(order, 'failed', { keepFinished: true }));
   results['failed, retried later'] = await workflows.handle(order, 'failed').result();
   const fork = await workflows.handle(rerun, 'retried').fork({ id: 'forked-later', from: 'ship' });
   results['forked-later'] = await fork.result();
