@@ -72,7 +72,8 @@ type DefaultTriggerInput<S> = unknown extends PayloadOf<S> ? never : PayloadOf<S
 
 /**
  * Starts the workflow for each message on a topic. Has no effect if a workflow with that id exists, unless it has ended
- * and its `idReuse` option allows a new run.
+ * and its `idReuse` option allows a new run. A new message is dead-lettered if that workflow has ended without
+ * completing, or if the run of a message that is at least as new has been purged.
  * @example
  * const triggers = [startOn(orders, { id: ({ payload }) => payload.orderId })];
  */

@@ -13,9 +13,6 @@ export interface RunAddress {
   readonly requestId?: string | undefined;
   /** When the caller's start was accepted. A younger workflow cannot have refused it. */
   readonly requestMs?: number | undefined;
-  readonly pulseworkIsOptional?: true | undefined;
-  readonly pulseworkExpiryId?: string | undefined;
-  readonly pulseworkTriggerMs?: number | undefined;
 }
 
 /** Above every real run number, and within a signed 32-bit integer. */

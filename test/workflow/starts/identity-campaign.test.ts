@@ -29,3 +29,10 @@ it('a signal that a fork has copied passes from its failed original to the next 
   expect(violations).toEqual([]);
   expect(ledger.readers.get('do/more#m3.')).toEqual(new Set(['run15']));
 });
+
+it("a termination through a cancelled run's handle spares a signal that an outage has queued for the next run", async () => {
+  const { violations, ledger } = await runIdentityProgram(242609);
+
+  expect(violations).toEqual([]);
+  expect(ledger.readers.get('do#m4.')).toEqual(new Set(['run17']));
+});

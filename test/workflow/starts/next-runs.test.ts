@@ -31,6 +31,27 @@ it('code that never reads the signal that began its run does not restart', async
   expect(runs).toBe(1);
 });
 
+it.each(['cancel', 'terminate'] as const)(
+  '%s() on the handle of a cancelled run leaves the start that waits for its end',
+  async (stop) => {
+    const { workflows, first, outcomeOf } = await cancelled();
+    const starting = workflows.signalWithStart('main', withSignal('for the next run'));
+    await outcomeOf(starting);
+    await outcomeOf(first[stop]());
+
+    expect(await outcomeOf((await starting).result(), seconds(11))).toBe('for the next run');
+  },
+);
+
+it('cancel() on the handle of a waiting start withdraws that start', async () => {
+  const { workflows, start, outcomeOf, fleet } = await cancelled();
+  const next = await start('main', 'a', 'second');
+  await outcomeOf(next.cancel());
+  await fleet.advanceBy(seconds(11));
+
+  expect(await workflows.describe('main', 'a')).toMatchObject({ status: 'cancelled', input: 'first' });
+});
+
 it('a signal from the handle of a cancelled run does not reach the next run', async () => {
   const { workflows, first, start, outcomeOf } = await cancelled();
   const next = await start('main', 'a', 'second');

@@ -2,6 +2,7 @@
 import type { ParsedValue, UnreadSignal } from '../../../core/records/workflow-journal.js';
 import type { InboxEvent, WorkflowRecord } from '../../../ports/workflow-store.js';
 import { decodeEventFor, itemsOfKind, outlivesRun, type InboxItem } from '../../records/inbox-item.js';
+import { seqOfDecidingStop } from '../../records/waiting-starts.js';
 import { isKeptSignal } from '../../records/kept-signals.js';
 import { isCollect, type CollectCommand } from '../../replay/commands/collect.js';
 import type { Execution } from '../../replay/execution.js';
@@ -25,6 +26,7 @@ export class Inbox {
   readonly #seqByItem = new Map<InboxItem, number>();
   /** The items that were sent through a handle of this run. */
   readonly #addressedItems = new WeakSet<InboxItem>();
+  readonly #stopsThatSpareNextRun = new WeakSet<InboxItem>();
   readonly #arrivalMsByItem = new WeakMap<InboxItem, number>();
   readonly #publishedMsByItem = new WeakMap<InboxItem, number>();
   #lastSeenSeq = 0;
@@ -90,6 +92,7 @@ export class Inbox {
       this.#arrivalMsByItem.set(item, event.atMs);
       if (event.publishedMs !== undefined) this.#publishedMsByItem.set(item, event.publishedMs);
       if (event.startId !== undefined) this.#addressedItems.add(item);
+      if (event.sparesNextRun === true) this.#stopsThatSpareNextRun.add(item);
       if (!this.rejectedUpdates.add(item, event.seq)) this.#seqByItem.set(item, event.seq);
     }
     this.#lastSeenSeq = Math.max(this.#lastSeenSeq, events.at(-1)?.seq ?? 0);
@@ -199,8 +202,10 @@ export class Inbox {
   /** Returns the signals from the first start that follows the latest cancellation or termination. */
   signalsAfterRestart(lastCancelSeq: number | undefined): ReadonlySet<InboxItem> {
     const entries = [...this.#seqByItem];
-    const unreadStop = entries.findLast(([{ kind }]) => kind === 'cancel' || kind === 'terminate');
-    const stopSeq = unreadStop?.[1] ?? lastCancelSeq ?? Infinity;
+    const unreadStops = entries
+      .filter(([{ kind }]) => kind === 'cancel' || kind === 'terminate')
+      .map(([item, seq]) => ({ seq, sparesNextRun: this.#stopsThatSpareNextRun.has(item) || undefined }));
+    const stopSeq = seqOfDecidingStop(unreadStops, lastCancelSeq) ?? Infinity;
     const later = entries.flatMap(([item, seq]) => (seq > stopSeq && !this.#addressedItems.has(item) ? item : []));
     const first = later.findIndex(
       (item) => 'start' in item && item.start !== undefined && item.eventId !== this.#record.startId,
