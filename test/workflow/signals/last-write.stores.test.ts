@@ -74,7 +74,7 @@ inVirtualTime('an ended workflow accepts a repeated signal and reports a new one
 
   await send('first');
   expect([(await handle.describe())?.result, fleet.logs]).toEqual([[1], []]);
-  await handle.signal('item', 2);
+  await handle.signal('item', 2, { requireRunning: false });
   expect(fleet.logs).toEqual(['workflow signal not delivered: the workflow has ended']);
   await expect(send('second')).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
 });
