@@ -20,7 +20,7 @@ export interface FamilyReader {
   /** Whether to read the children that `from` repeats, whose work only a dry run needs. @default false */
   readonly readsRepeats?: boolean | undefined;
   /** @returns the result of `summarizeChild` */
-  readChild(child: OpenChild): Promise<ChildWork | undefined>;
+  readonly readChild: (child: OpenChild) => Promise<ChildWork | undefined>;
 }
 
 export interface FamilyWork extends StandingWork {
@@ -50,25 +50,33 @@ export async function findFamilyWork(
   const own = findOwnWork(run, cut, request);
   const standing: FamilyWork[] = [...own.standing];
   const family = new Map<string, Descendant>();
-  for (const child of own.children) {
-    if (reader.readsRepeats !== true && child.at >= (cut.point.firstRerunCommand ?? Infinity)) continue;
+  const firstUnread = reader.readsRepeats === true ? undefined : cut.point.firstRerunCommand;
+  for (const child of own.children.filter(({ at }) => at < (firstUnread ?? Infinity))) {
     family.set(workflowKeyString(child.key), { ...child, parent: run.record, isInResumedChild: child.resumes });
   }
   for (const child of family.values()) {
     const { key, at, isInResumedChild } = child;
     const { states, work } = await inspectChild(reader, child);
-    const name = `child ${describeKey(key)}`;
-    for (const state of states) standing.push({ subject: name, state, at });
-    for (const { subject, state } of work?.standing ?? []) {
-      if (state === IN_DOUBT && child.isSettledByHand) continue;
-      standing.push({ subject: `${subject} of ${name}`, state, at, isInResumedChild });
-    }
+    for (const each of describeChildWork(child, states, work?.standing ?? [])) standing.push(each);
     for (const each of work?.children ?? []) {
       const isSettledByHand = each.isSettledByHand || child.isSettledByHand;
       family.set(workflowKeyString(each.key), { ...each, at, parent: key, isSettledByHand, isInResumedChild });
     }
   }
   return standing.toSorted((a, b) => (a.at === b.at ? 0 : a.at - b.at));
+}
+
+function describeChildWork(
+  { key, at, isInResumedChild, isSettledByHand }: Descendant,
+  states: readonly string[],
+  standing: readonly StandingWork[],
+): readonly FamilyWork[] {
+  const name = `child ${describeKey(key)}`;
+  const open = standing.filter(({ state }) => state !== IN_DOUBT || !isSettledByHand);
+  return [
+    ...states.map((state) => ({ subject: name, state, at })),
+    ...open.map(({ subject, state }) => ({ subject: `${subject} of ${name}`, state, at, isInResumedChild })),
+  ];
 }
 
 /** @returns in `states` what stands about the child as a whole */
@@ -78,9 +86,9 @@ async function inspectChild(
 ): Promise<{ readonly states: readonly string[]; readonly work?: ChildWork }> {
   const { key, parent, resumes, mayHaveStarted } = child;
   let isReadable = names.includes(key.name);
-  const work = await readChild(child).catch((error: unknown) => {
+  const work = await readChild(child).catch((error: unknown): undefined => {
     isReadable = false;
-    return ignoreOutOfReach(error);
+    ignoreOutOfReach(error);
   });
   if (work !== undefined && isChildOf(work, parent)) return { states: resumes ? [] : statesOf(work), work };
   if (!mayHaveStarted) return { states: [] };

@@ -31,7 +31,7 @@ export async function findForbiddenOverlap(
   records: WorkflowRecords,
   { name, id, attributes }: WorkflowRecord,
 ): Promise<WorkflowRecord | undefined> {
-  const scheduleId = attributes?.[SCHEDULE_ID_SEARCH_ATTRIBUTE];
+  const scheduleId = attributes[SCHEDULE_ID_SEARCH_ATTRIBUTE];
   if (scheduleId === undefined) return undefined;
   const stored = await schedulesOf(records).read(recordKeyOf('schedule', name, scheduleId));
   if (stored instanceof Error) throw stored;

@@ -1,6 +1,6 @@
 // Runs a program into its trouble, and repairs it with retries or forks. A refusal is answered with `keepFinished`,
 // without a look at its list.
-import { consoleLogger, hours, minutes, seconds } from 'pulsework';
+import { consoleLogger, hours, minutes, seconds, type PulseworkError } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import type { RetryWorkflowOptions, WorkflowRecord } from 'pulsework/workflow';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
@@ -112,7 +112,7 @@ class Incident {
     this.#updateCount = undefined;
     this.#test.workflows.update('order', this.#id, 'amend', null, { timeoutMs: minutes(1) }).then(
       () => (this.#updateCount = 1),
-      ({ code }: { readonly code: string }) => (this.#updateCount = code.includes('TIME') ? undefined : 0),
+      (error: unknown) => (this.#updateCount = (error as PulseworkError).code.includes('TIME') ? undefined : 0),
     );
   }
 
@@ -187,8 +187,10 @@ class Incident {
 
   /** Advances the clock until the call has settled. @returns false if it was refused */
   async #call(label: string, call: Promise<unknown>): Promise<boolean> {
-    const state: { isSettled: boolean; error?: Error & { readonly code?: string } } = { isSettled: false };
-    void call.catch((error: Error) => (state.error = error)).finally(() => (state.isSettled = true));
+    const state: { isSettled: boolean; error?: PulseworkError } = { isSettled: false };
+    void call
+      .catch((error: unknown) => (state.error = error as PulseworkError))
+      .finally(() => (state.isSettled = true));
     for (let stepMs = 0; !state.isSettled; stepMs = 100) await this.#test.advanceBy(stepMs);
     const { error } = state;
     if (error !== undefined && error.code !== 'ILLEGAL_STATE') throw error;

@@ -117,7 +117,10 @@ class Generator {
       case 'all':
       case 'settled':
         return { kind, name: this.#name(kind), branches: [1, 2].map(() => this.#block(depth + 1, isInChild)) };
-      default:
+      case 'lock':
+      case 'scope':
+      case 'child':
+      case 'compensated child':
         return { kind, name: this.#name(kind), body: this.#block(depth + 1, isInChild || kind.endsWith('child')) };
     }
   }

@@ -132,7 +132,7 @@ export async function runSaga(saga: Saga, seed: number): Promise<SagaReport> {
     }
     const from = ledger.attempts.findLast(({ round }) => round === saga.runs)?.name;
     if (first.status !== 'completed' || from === undefined) return report;
-    await settled(handle.fork({ id: 'B', from }));
+    if (!(await settled(isAccepted(handle.fork({ id: 'B', from }))))) return report;
     return { ...report, forked: await outcomeOf('B') };
   } finally {
     await Promise.all([runtime.close(), clock.advanceBy(seconds(60))]);

@@ -154,10 +154,11 @@ async function drive(
     const next = await rerun(client, handle, random() >= 0.7);
     if (next === undefined) {
       ok(sharesNames, 'keepFinished was refused, although each step has its own name');
-      return deepStrictEqual(
+      deepStrictEqual(
         lanes.flat().filter(({ applied }) => applied.size > 1),
         [],
       );
+      return;
     }
     handle = next;
   }

@@ -97,6 +97,17 @@ it('keepFinished does not double the work that followed a join with the failed s
   expect(await retry(KEEP)).toEqual(['completed', 'ship 2']);
 });
 
+it('keepFinished does not keep a cleanup that followed a join with the failed step', async () => {
+  const { retry } = await failedOrder(async (flow, shop) => {
+    const shipped = shop.work(flow, 'ship', { failsOn: 1 });
+    await Promise.allSettled([shipped, shop.work(flow, 'pack', { seconds: 2 })]);
+    await shop.work(flow, 'unlock', { onCancel: 'finish' });
+    await shipped;
+  });
+
+  await expect(retry(KEEP)).rejects.toThrow('step "unlock" has finished');
+});
+
 it('a step whose answers were lost keeps its key, and a declined step gets a new one', async () => {
   const keys: string[] = [];
   const { retry } = await failedOrder((flow) => {

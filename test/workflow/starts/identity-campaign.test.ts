@@ -8,12 +8,11 @@ it('events and answers reach the right run in random programs that reuse ids', {
   }
 });
 
-it('a fork comes after a start that was queued in a store outage', async () => {
+it('a fork is refused while a start that was queued in a store outage runs', async () => {
   const { violations, ledger } = await runIdentityProgram(143);
-  const [started, forked] = ledger.beginnings.slice(-2);
 
   expect(violations).toEqual([]);
-  expect([forked?.id.startsWith('fork'), forked?.token]).toEqual([true, started?.token]);
+  expect(ledger.beginnings.at(-1)?.id).not.toMatch(/^fork/);
 });
 
 it('a deletion waits for a repeated start that was queued in a store outage', async () => {
