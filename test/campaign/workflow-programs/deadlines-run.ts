@@ -51,7 +51,14 @@ class DeadlineWorld {
     const { bounded, timeoutMs, graceMs } = this.#program;
     const common = { version: 1, input: z.null() };
     const bound = bounded === 'workflow' && { timeoutMs, graceMs };
-    const main = defineWorkflow({ name: 'main', ...common, ...bound, run: (flow) => this.#main(flow) });
+    const main = defineWorkflow({
+      // No operator answers a rollback that waits at a step which a timeout has stopped.
+      onStepExhausted: 'fail',
+      name: 'main',
+      ...common,
+      ...bound,
+      run: (flow) => this.#main(flow),
+    });
     const child = defineWorkflow({ name: 'child', ...common, run: (flow) => flow.sleep('work', 700) });
     const test = await testWorkflow([main, child], {
       logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },

@@ -6,7 +6,7 @@ import { postgresWorkflowStore } from 'pulsework/postgres';
 import { defineWorkflow, startOn, type ExtendedFlow, type ExtendedStep } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { Order } from './checkout-order.js';
-import { call, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
+import { call, callOrRefuse, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
 
 type Checkout = (flow: ExtendedFlow, id: string) => Promise<void>;
 
@@ -61,10 +61,12 @@ function throwsAgain(flow: ExtendedFlow): boolean {
 }
 
 function ship(flow: ExtendedFlow, { id, shipment, connectsFirst, onCancel }: Order): Promise<void> {
-  async function callCourier({ signal, idempotencyKey }: ExtendedStep): Promise<void> {
-    if (RELEASE === 'checks-signal') signal.throwIfAborted();
+  const refusesAt =
+    (shipment ?? 'gives-up') === 'gives-up' && onCancel !== 'reruns' ? GIVES_UP.maxDeliveries : Infinity;
+  async function callCourier(step: ExtendedStep) {
+    if (RELEASE === 'checks-signal') step.signal.throwIfAborted();
     if (connectsFirst) await call('connect', 'courier');
-    await call('ship', id, idempotencyKey);
+    return callOrRefuse('ship', id, step, refusesAt);
   }
   return flow.step('ship', callCourier, {
     redelivery: shipment === 'retries' ? RETRIES : GIVES_UP,

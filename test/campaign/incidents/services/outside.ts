@@ -2,6 +2,8 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import pg from 'pg';
+import { poison } from 'pulsework';
+import type { ExtendedStep } from 'pulsework/workflow';
 
 /** The name that the drill gave to the deployed code. */
 export const RELEASE = process.env['RELEASE'] ?? 'first';
@@ -20,6 +22,19 @@ export async function call(action: string, id: string, detail = '', signal?: Abo
   const response = await fetch(ledgerUrl({ action, id, detail }), { method: 'POST', signal: signal ?? null });
   await response.text();
   if (!response.ok) throw new Error(`${action} has failed`);
+}
+
+/** A provider that fails this call has done nothing, and says so at the step's last attempt. */
+export function callOrRefuse(
+  action: string,
+  id: string,
+  { idempotencyKey, attempt }: ExtendedStep,
+  lastAttempt: number,
+) {
+  return call(action, id, idempotencyKey).catch((error: unknown) => {
+    if (attempt < lastAttempt) throw error;
+    return poison(error as Error);
+  });
 }
 
 /** Asks the ledger what has happened, as a service asks its provider. */

@@ -4,12 +4,12 @@ import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
-import { call, effectsOf, pool, RELEASE, SITE_CONFIG } from './outside.js';
+import { call, callOrRefuse, effectsOf, pool, RELEASE, SITE_CONFIG } from './outside.js';
 
 const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(100) };
 
 function act(flow: ExtendedFlow, action: string, id: string): Promise<void> {
-  return flow.step(action, ({ idempotencyKey }) => call(action, id, idempotencyKey), { redelivery });
+  return flow.step(action, (step) => callOrRefuse(action, id, step, redelivery.maxDeliveries), { redelivery });
 }
 
 function charge(flow: ExtendedFlow, id: string): Promise<void> {

@@ -110,7 +110,7 @@ export const restartedRuns: Drill = {
 };
 
 export const refundedInScope: Drill = {
-  title: 'an order that a scope has refunded is refused, and charged again before it ships',
+  title: 'an order that a scope has refunded blocks its retry, and is charged again before it ships',
   sections: [HEADING],
   service,
   async run(site) {
@@ -122,9 +122,11 @@ export const refundedInScope: Drill = {
     await site.deploy('fixed');
     const names = { 'shipping A-1': 'scoped refunded', pack: 'charge' };
 
-    for (const { output } of await site.paste(section.block(0), { names, mayFail: true })) {
-      assert.match(output, /step "apologize" has finished/);
-    }
+    const [dryRun] = await site.paste(section.block(0), { names, mayFail: true });
+    assert.match(dryRun!.output, /from.*charge/);
+    await site.untilStatus('scoped', 'refunded', 'blocked');
+    const terminate = site.section('A cancelled workflow does not end', 'repair-steps').block(0);
+    await site.paste(terminate, { names: { 'checkout A-1': 'scoped refunded' } });
     await expectAtEnd(site, 'scoped', { refunded: failed });
     await site.paste(section.block(2), { names });
 
