@@ -29,6 +29,7 @@ export function auditSaga(facts: SagaFacts): readonly string[] {
   );
   const namedKeys = new Set(runs.flatMap((run) => stuckStepsOf(run).map(({ idempotencyKey }) => idempotencyKey)));
   const problems = runs.flatMap((run) => findProblemsOfOpenRun(run, runs));
+  problems.push(...steps.filter((step) => namedKeys.has(step.idempotencyKey)).flatMap(findProblemsOfStuckStep));
   for (const step of steps) {
     if (step.isCompensation || nothingToUndo.includes(step.name) || namedKeys.has(step.idempotencyKey)) continue;
     const place = placesByKey.get(step.idempotencyKey);
@@ -58,6 +59,12 @@ function findProblemsOfOpenRun(run: RecordedRun, runs: readonly RecordedRun[]): 
       ({ stepName, child }) =>
         `${nameOf(run)} is stuck, because nothing undoes its child ${stepName} ${child?.id}; add "compensate" to flow.child`,
     );
+}
+
+/** An operator may be left with a provider's fault, but not with a step that can never succeed. */
+function findProblemsOfStuckStep({ label, ownError, hasSucceeded }: SeenStep): readonly string[] {
+  if (ownError === undefined || hasSucceeded) return [];
+  return [`${label} throws without a fault; correct it, or return poison() if it must fail: ${ownError.message}`];
 }
 
 function isPartOfStuckSaga(run: RecordedRun, runs: readonly RecordedRun[]): boolean {

@@ -1,4 +1,5 @@
 // Stands between the steps of one run and their providers. It notes what each step has done, and injects the faults.
+import { toError } from '../../core/base/errors.js';
 import { sleep } from '../../core/base/waits.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { isOutcome, poison, type Outcome } from '../../core/outcome/outcome.js';
@@ -67,7 +68,7 @@ export class FaultInjector {
     const run = (context: RunningStep): Promise<unknown> =>
       this.#runAttempt<unknown>(step, this.#faultAt(step), {
         run: async () => {
-          const answer = await this.#host.awaitFake(() => stub(context));
+          const answer = await this.#callFake(step, () => stub(context));
           if (!isOutcome(answer) || answer.kind === 'success') step.hasSucceeded = true;
           return answer;
         },
@@ -104,7 +105,7 @@ export class FaultInjector {
     const isAnswering = (fault?.step.handler ?? delivery.handler) === delivery.handler;
     return this.#runAttempt<Outcome>(step, isAnswering ? fault : undefined, {
       run: async () => {
-        const outcome = await this.#host.awaitFake(next);
+        const outcome = await this.#callFake(step, next);
         const reply = findReply(outcome);
         if (reply !== undefined) step.handler = delivery.handler;
         if (reply !== undefined && reply.error === undefined) step.hasSucceeded = true;
@@ -113,6 +114,16 @@ export class FaultInjector {
       refuse: () => stepFailure(delivery, REFUSAL, { retry: false }),
       fail: (reason) => stepFailure(delivery, reason),
     });
+  }
+
+  async #callFake<Answer>(step: SeenStep, call: () => Answer | Promise<Answer>): Promise<Answer> {
+    step.ownError = undefined;
+    try {
+      return await this.#host.awaitFake(call);
+    } catch (error) {
+      step.ownError = toError(error);
+      throw error;
+    }
   }
 
   #see({ name: workflow, id }: WorkflowKey, command: StepCommand): SeenStep {
@@ -133,6 +144,7 @@ export class FaultInjector {
       hasCompensation: command.compensate !== undefined,
       isTransactional: command.step.effects !== undefined,
       hasSucceeded: false,
+      ownError: undefined,
       handler: undefined,
     };
     this.#stepsByKey.set(idempotencyKey, step);

@@ -29,6 +29,8 @@ export interface SeenStep {
   readonly isTransactional: boolean;
   /** An attempt has done the work, whether or not the workflow received its answer. */
   hasSucceeded: boolean;
+  /** Set if the step's own code threw when it last ran. An injected fault does not count. */
+  ownError: Error | undefined;
   /** The handler that has replied to a remote step. Others may only audit its requests. */
   handler: string | undefined;
 }

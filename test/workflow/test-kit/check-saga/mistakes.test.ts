@@ -111,6 +111,22 @@ describe('checkSaga by itself', () => {
     expect(failure).not.toContain('answer-lost-always at ship');
   });
 
+  it.each([
+    { step: 'undo charge', fault: 'refused at seat of order A-1', brokenName: 'giveBack' },
+    { step: 'charge', fault: 'no fault', brokenName: 'buy' },
+  ] as const)('finds that $step always throws, although a stuck run names it', async ({ step, fault, brokenName }) => {
+    const failure = await failureOf((provider) => {
+      provider[brokenName] = () => {
+        throw new TypeError('no such field');
+      };
+      const order = workflow('order', (flow) => buy(flow, provider, 'charge').then(() => buy(flow, provider, 'seat')));
+      return { definitions: [order] };
+    }, fault);
+
+    expect(failure).toContain(`${fault}:\n  ${step} of order A-1 throws without a fault`);
+    expect(failure).toContain('no such field');
+  });
+
   it('finds a bug that only a failure reaches', async () => {
     const failure = await failureOf((provider) => ({
       definitions: [
