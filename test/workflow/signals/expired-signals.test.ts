@@ -34,7 +34,7 @@ async function startShop(signal = 'paid', workflowCodec?: WorkflowCodec) {
     store,
     release,
     start: () => fleet.workflows.start('order', { id: 'A', input: null }),
-    async redrive() {
+    redrive: async () => {
       await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive());
       await fleet.advanceBy(minutes(5));
     },

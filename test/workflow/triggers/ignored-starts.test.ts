@@ -32,15 +32,15 @@ async function startShop(idReuse?: IdReusePolicy) {
     fleet,
     charged,
     reasons: () => fleet.deadLetters(bookings).map(({ reason }) => reason),
-    async book(id: string, card: string, messageId = `${id} by ${card}`) {
+    book: async (id: string, card: string, messageId = `${id} by ${card}`) => {
       await fleet.publish(bookings, { id, card }, { key: id, properties: { 'pulsework-message-id': messageId } });
       await fleet.advanceBy(seconds(1));
     },
-    async readTopicAgain() {
+    readTopicAgain: async () => {
       await fleet.deploy(releaseOn('second'));
       await fleet.advanceBy(minutes(1));
     },
-    async redrive() {
+    redrive: async () => {
       await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive());
       await fleet.advanceBy(minutes(1));
     },
