@@ -1,10 +1,36 @@
-// Judges a message of a `cancelOn` trigger whose run has ended.
+// Judges a message of a `cancelOn` trigger whose run has ended, or may have been replaced by another run.
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
+import { findVersion } from '../define/runnable-workflow.js';
 import { wrongStateError } from '../define/workflow-errors.js';
+import { EARLY_EVENT_RETENTION_MS } from './append-event.js';
 import type { ValidationDependencies } from './event-validation.js';
-import { idReuseOf } from './id-reuse.js';
+import { anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
+
+/**
+ * A new subscription reads retained messages, and a reusable id may have begun another run since then.
+ * @returns undefined if the cancellation may be stored
+ * @throws store errors
+ */
+export async function rejectOutdatedCancellation(
+  key: WorkflowKey,
+  publishedMs: number,
+  deps: IntakeDependencies,
+): Promise<IntakeResult | undefined> {
+  const versions = deps.versions(key.name);
+  if (!anyVersionPermitsIdReuse(versions)) return undefined;
+  const record = await deps.records.runs.getOutline(key);
+  const version = record && findVersion(versions, record.version);
+  // Only a version that has such a trigger keeps a cancellation for a later start.
+  const predatesTrigger = version !== undefined && !version.options.triggers?.some(({ kind }) => kind === 'cancel');
+  const earliestMs = (record?.createdMs ?? deps.clock.now()) - (predatesTrigger ? 0 : EARLY_EVENT_RETENTION_MS);
+  if (publishedMs >= earliestMs) return undefined;
+  const problem =
+    'was not cancelled, because the message is older than its start and may be meant for an earlier run; redrive it if it is meant for the current run';
+  return { kind: 'invalid', error: wrongStateError(key, problem) };
+}
 
 /** A repeat has no effect. Any other cancellation came too late, which only a dead letter can tell. @throws store errors */
 export async function judgeLateCancellation(key: WorkflowKey, deps: ValidationDependencies): Promise<IntakeResult> {

@@ -14,7 +14,7 @@ import { anyVersionPermitsIdReuse } from './id-reuse.js';
 import { findPurgedStartProblem, findUnservedStartProblem } from './ignored-starts.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
-import { judgeLateCancellation } from './late-cancellations.js';
+import { judgeLateCancellation, rejectOutdatedCancellation } from './late-cancellations.js';
 import { toStoredTriggerValue } from './rounded-values.js';
 import { isSkip, requireAddress } from './trigger-address.js';
 
@@ -59,12 +59,15 @@ export async function storeTriggerEvents(
 async function storeTriggerEvent(
   name: string,
   event: EventMessage,
-  { properties }: Delivery,
+  { properties, publishTimeMs }: Delivery,
   deps: IntakeDependencies,
 ): Promise<IntakeResult> {
+  const key = { name, id: event.id };
+  const rejection = event.kind === 'cancel' ? await rejectOutdatedCancellation(key, publishTimeMs, deps) : undefined;
+  if (rejection !== undefined) return rejection;
   const result = await storeEvent(name, event, deps.telemetry.contextOf(properties), deps);
   const isLateCancellation = event.kind === 'cancel' && result.kind === 'stored' && result.ignoreReason === 'ended';
-  return isLateCancellation ? judgeLateCancellation({ name, id: event.id }, deps) : result;
+  return isLateCancellation ? judgeLateCancellation(key, deps) : result;
 }
 
 /** Tells an operator's replay that the message has had no effect, or has not started a run that it should have. */
