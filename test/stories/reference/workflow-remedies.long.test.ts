@@ -449,7 +449,7 @@ it("a fork from a callback's name has a token of its own", async () => {
   await fleet.workflows.resolve(tokenById.get('A-2')!, 'approved');
   await fleet.advanceBy(minutes(1));
 
-  expect([await outcomeOf(fleet), await outcomeOf(fleet, 'A-2')]).toEqual(['running', 'approved']);
+  expect([await outcomeOf(fleet), await outcomeOf(fleet, 'A-2')]).toEqual(['terminated', 'approved']);
 });
 
 describe('versions', () => {

@@ -45,10 +45,10 @@ const once = (ttlMs = days(7)) =>
   idempotent(orders, { key: ({ payload }) => payload, scope: 'charges', store: memoryIdempotencyStore(), ttlMs });
 const operationsOf = (fleet: TestFleet) => new WorkflowOperations(fleet.worker(2).runtime);
 
-async function retryAll(fleet: TestFleet, filter: BulkFilter = {}) {
+async function repairAll(fleet: TestFleet, filter: BulkFilter = {}, action: 'retry' | 'resume' = 'retry') {
   const operations = operationsOf(fleet);
-  const { workflows } = await fleet.run(selectWorkflows(operations, 'retry', filter));
-  await fleet.run(performBulkAction(operations, 'retry', workflows));
+  const { workflows } = await fleet.run(selectWorkflows(operations, action, filter));
+  await fleet.run(performBulkAction(operations, action, workflows));
   await fleet.advanceBy(minutes(1));
 }
 
@@ -96,7 +96,7 @@ describe('correct wrong charges', () => {
     return { fleet, bank, correct, refunds: () => [...bank.refundByKey.values()].toSorted() };
   }
 
-  it.each(EVENTS)('a refund whose answers are all lost is paid once through %s and a retry', async (_, event) => {
+  it.each(EVENTS)('a refund whose answers are all lost is paid once through %s and a resume', async (_, event) => {
     const { fleet, bank, correct, refunds } = await startCorrections();
     bank.answers = false;
     await correct(ORDERS);
@@ -105,7 +105,7 @@ describe('correct wrong charges', () => {
     expect(await statuses(fleet, 'correct-charge')).toEqual(['stuck']);
 
     bank.answers = true;
-    await retryAll(fleet);
+    await repairAll(fleet, {}, 'resume');
 
     expect(await statuses(fleet, 'correct-charge')).toEqual(['completed']);
     expect(refunds()).toEqual(ORDERS.map((id) => `${id} 899`));
@@ -189,7 +189,7 @@ it.each([
   await fleet.advanceBy(hours(3.1));
   await fleet.deploy(shipping(true));
 
-  await retryAll(fleet, { createdFromMs: fleet.clock.now() - sinceMs });
+  await repairAll(fleet, { createdFromMs: fleet.clock.now() - sinceMs });
 
   expect(await statuses(fleet, 'job')).toEqual([status]);
 });

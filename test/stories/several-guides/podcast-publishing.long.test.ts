@@ -176,7 +176,7 @@ describe('a podcast service', () => {
 
     await fleet.deploy(release(() => 'cover'));
     await fleet.workflows.resume('episode', 'episode-001');
-    for (const id of EPISODES.slice(1)) await fleet.workflows.handle('episode', id).retry();
+    for (const id of EPISODES.slice(1)) await fleet.workflows.handle('episode', id).retry({ keepFinished: true });
 
     await expectPublishedOnce();
   });

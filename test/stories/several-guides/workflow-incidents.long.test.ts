@@ -98,7 +98,7 @@ describe('a payment whose answers are lost', () => {
     expect([await outcomeOf(fleet), bank.payments.size]).toEqual(['paid', payments]);
   });
 
-  it('keeps its key if it is held, through a crash and a retry of all workflows', async () => {
+  it('keeps its key if it is held, through a crash and a resume of all workflows', async () => {
     const bank = createBank();
     const options = { redelivery: THREE_ATTEMPTS, onExhausted: 'hold' } as const;
     const fleet = await startFleet(
@@ -109,8 +109,8 @@ describe('a payment whose answers are lost', () => {
     await crashAll(fleet);
     bank.losesAnswers = false;
     const operations = new WorkflowOperations(fleet.worker(1).runtime);
-    const { workflows } = await fleet.run(selectWorkflows(operations, 'retry', {}));
-    await fleet.run(performBulkAction(operations, 'retry', workflows));
+    const { workflows } = await fleet.run(selectWorkflows(operations, 'resume', {}));
+    await fleet.run(performBulkAction(operations, 'resume', workflows));
     await fleet.advanceBy(minutes(1));
 
     expect([await outcomeOf(fleet), bank.payments.size]).toEqual(['paid', 1]);
@@ -774,7 +774,7 @@ it('a copy of the database in its own namespace has other keys only for later ti
   expect([...keysById.values()].map(({ size }) => size)).toEqual([1, 1, 2]);
 });
 
-it('a retry charges again although a termination has interrupted the refund', async () => {
+it('a retry is refused if a termination has interrupted the refund', async () => {
   const bank = Object.assign(createBank(), { losesAnswers: false });
   let hasStock = false;
   const fleet = await startFleet(({ sleep }) =>
@@ -791,8 +791,8 @@ it('a retry charges again although a termination has interrupted the refund', as
   await fleet.advanceBy(minutes(1));
   await fleet.workflows.terminate('order', 'A-1');
   hasStock = true;
-  await fleet.workflows.retry('order', 'A-1');
+  await expect(fleet.workflows.retry('order', 'A-1')).rejects.toThrow('has an unfinished compensation');
   await fleet.advanceBy(minutes(10));
 
-  expect([await outcomeOf(fleet), bank.payments.size]).toEqual(['shipped', 2]);
+  expect([await outcomeOf(fleet), bank.payments.size]).toEqual(['terminated', 1]);
 });
