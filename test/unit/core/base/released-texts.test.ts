@@ -65,7 +65,16 @@ async function replayProblem(code: Code, journal: readonly JournalEntry[], optio
 
 function mapProblem(recorded: { readonly itemCount?: number; readonly inputHash?: string }): string | undefined {
   const map = { name: 'charge', ordinal: 0, concurrency: 1, mayFreeSlot: () => false };
-  const mapRole = { kind: 'item', name: 'charge', itemCount: 2, index: 0, item: 'a', map } as const;
+  const mapRole = {
+    kind: 'item',
+    name: 'charge',
+    itemCount: 2,
+    index: 0,
+    item: 'a',
+    items: ['a', 'b'],
+    objectHash: undefined,
+    map,
+  } as const;
   return findListChange(builtStep({ mapRole }), completed(0, recorded));
 }
 

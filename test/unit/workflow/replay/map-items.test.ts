@@ -1,13 +1,24 @@
 // The facts that tie the results of `flow.map` to its list.
 import { expect, it } from 'vitest';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
-import { findListChange, withMapFacts } from '../../../../src/workflow/replay/map-items.js';
+import { findListChange, objectHashOf, withMapFacts } from '../../../../src/workflow/replay/map-items.js';
 import { builtStep } from '../../../support/workflow/built-commands.js';
 import { DECLINED, completed, failed } from '../../../support/workflow/built-runs.js';
 
 const MAP = { name: 'charge', ordinal: 0, concurrency: 1, mayFreeSlot: () => false };
 const stepFor = (item: unknown, itemCount = 3) =>
-  builtStep({ mapRole: { kind: 'item', name: 'charge', itemCount, index: 0, item, map: MAP } });
+  builtStep({
+    mapRole: {
+      kind: 'item',
+      name: 'charge',
+      itemCount,
+      index: 0,
+      item,
+      items: [item],
+      objectHash: objectHashOf(item),
+      map: MAP,
+    },
+  });
 const startOf = (itemCount: number) => builtStep({ mapRole: { kind: 'start', name: 'charge', itemCount } });
 
 function record<Entry extends JournalEntry>(
