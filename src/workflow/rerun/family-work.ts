@@ -17,7 +17,7 @@ export interface ChildWork extends OwnWork, Pick<WorkflowRecord, 'parent' | 'sta
 export interface FamilyReader {
   /** The workflow types that are known to be in this store. */
   readonly names: readonly string[];
-  /** Whether to read the children that `from` repeats, whose work only a dry run needs. @default false */
+  /** Whether to read the children that `from` repeats, which only a dry run or a refusal lists. @default false */
   readonly readsRepeats?: boolean | undefined;
   /** @returns the result of `summarizeChild` */
   readonly readChild: (child: OpenChild) => Promise<ChildWork | undefined>;

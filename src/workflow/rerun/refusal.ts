@@ -49,12 +49,20 @@ export async function describeRefusal(
     sentences.push('To keep the work of a child, retry that child first');
   }
   const start = await findCoveringStart(run, all, standingWith);
-  if (start !== undefined) {
-    sentences.push(
-      `To do that work a second time, with new idempotency keys, set "from" to ${JSON.stringify(selectorOf(run, start))} (--from), or to an earlier step that the work has undone`,
-    );
-  }
+  if (start === undefined) return sentences.join('. ');
+  sentences.push(
+    `To do that work a second time, with new idempotency keys, set "from" to ${JSON.stringify(selectorOf(run, start))} (--from), or to an earlier step that the work has undone`,
+  );
+  const { repeats } = await findDroppedWork({ ...reader, readsRepeats: true }, run, { kind, from: start.at });
+  const others = withoutListed(repeats, all);
+  if (others.length > 0) sentences.push(`That "from" also repeats other work: ${listStandingWork(others)}`);
   return sentences.join('. ');
+}
+
+function withoutListed(work: readonly FamilyWork[], listed: readonly FamilyWork[]): readonly FamilyWork[] {
+  const keyOf = ({ at, subject }: FamilyWork): string => `${at} ${subject}`;
+  const listedKeys = new Set(listed.map(keyOf));
+  return work.filter((each) => !listedKeys.has(keyOf(each)));
 }
 
 /** The latest command from which the failed operation and all standing work run again. */
