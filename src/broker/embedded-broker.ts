@@ -35,6 +35,7 @@ import { LedgerIdAllocator } from './log/ledger-id-allocator.js';
 import { startMessageExpiry } from './topics/message-expiry.js';
 import { ProducerHandle } from './clients/producer-handle.js';
 import { TopicRegistry, type TopicsChanged } from './topics/topic-registry.js';
+import { internalStats, type InternalStats } from './internal-stats.js';
 import { topicStats, type TopicStats } from './topics/topic-stats.js';
 import { BrokerTransactions, type BrokerTransactionOptions } from './transactions/broker-transactions.js';
 import type { PendingAckStoreProvider } from './transactions/pending-ack-store.js';
@@ -397,6 +398,12 @@ export class EmbeddedBroker {
   isAcknowledged(subscription: string, { topic, ledgerId, entryId }: MessageId): boolean | undefined {
     const [stored] = this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(topic);
     return stored?.subscriptions.get(subscription)?.cursor.isAcked(stored.log.lastPositionUpTo(ledgerId, entryId));
+  }
+
+  /** @throws TransportError TOPIC_NOT_FOUND @internal */
+  internalStats(partition: string): InternalStats | undefined {
+    const [stored] = this.#registryOrThrowIfNotOpen.requireTopicOrPartitions(partition);
+    return stored && internalStats(stored);
   }
 
   /** Generates a producer name that is unique on this broker. */

@@ -1,4 +1,4 @@
-// Answers lookups, partition counts and topic lists.
+// Answers lookups, partition counts, topic lists and requests for cursors.
 import { topicNotFound } from '../broker/base/broker-errors.js';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import { withoutPartition } from '../core/message/topic-name.js';
@@ -31,6 +31,11 @@ export function lookupCommands(session: Session): CommandHandlers {
     GET_TOPICS_OF_NAMESPACE: ({ requestId, namespace, mode }) => {
       const topics = listNamespaceTopics(broker, namespace, mode);
       session.send('GET_TOPICS_OF_NAMESPACE_RESPONSE', { requestId, topics, topicsHash: hashTopicList(topics) });
+    },
+    GET_INTERNAL_STATS: ({ requestId, topic }) => {
+      const stats = broker.internalStats(topic);
+      if (stats === undefined) throw topicNotFound(topic);
+      session.send('GET_INTERNAL_STATS_RESPONSE', { requestId, json: JSON.stringify(stats) });
     },
     WATCH_TOPIC_LIST: (request) => {
       watchers.get(request.watcherId)?.();

@@ -34,6 +34,7 @@ export class Inspection {
   #watch: WorkerStatusWatcher | undefined;
   #isComplete = true;
   #deniedRetryTopic: string | undefined;
+  #blindSpot: string | undefined;
 
   constructor(start: StartPlan, signal: AbortSignal = new AbortController().signal) {
     this.start = start;
@@ -54,6 +55,11 @@ export class Inspection {
     return this.#deniedRetryTopic;
   }
 
+  /** The first reason why a message may still wait, although the inspection has not seen that. */
+  get blindSpot(): string | undefined {
+    return this.#blindSpot;
+  }
+
   note(text: string): void {
     if (this.#notes.size < MAX_NOTES) this.#notes.add(text);
   }
@@ -61,7 +67,7 @@ export class Inspection {
   /** Like `note`, and marks the result as incomplete. */
   noteShortfall(text: string, cause?: unknown): undefined {
     this.#isComplete = false;
-    this.note(cause === undefined ? text : `${text}: ${redactAndTruncate(toError(cause).message, this.start.plans)}`);
+    this.note(this.#withCause(text, cause));
   }
 
   /** @throws ConfigurationError */
@@ -183,15 +189,28 @@ export class Inspection {
   }
 
   #noteUnknownRetryTopics({ name }: HandlerPlan, cause: unknown): void {
-    this.noteShortfall(`Could not find the earlier retry topics of ${name}`, cause);
+    this.#noteFailedCheck(`Could not find the earlier retry topics of ${name}`, cause);
+  }
+
+  #noteFailedCheck(text: string, cause: unknown): undefined {
+    this.#blindSpot ??= this.#withCause(text, cause);
+    this.noteShortfall(text, cause);
+  }
+
+  #withCause(text: string, cause: unknown): string {
+    return cause === undefined ? text : `${text}: ${redactAndTruncate(toError(cause).message, this.start.plans)}`;
   }
 
   async #stateOf(partition: string): Promise<PartitionState | undefined> {
     if (!this.#stateByPartition.has(partition)) {
       const state = await readPartitionState(this.transport, partition).catch((error: unknown) =>
-        this.noteShortfall(`Could not read the acknowledgements of ${partition}`, error),
+        this.#noteFailedCheck(`Could not read the acknowledgements of ${partition}`, error),
       );
-      if (typeof state === 'string') this.note(`Acknowledgements are not known, because ${state}.`);
+      if (typeof state === 'string') {
+        const text = `Acknowledgements are not known, because ${state}.`;
+        this.#blindSpot ??= text;
+        this.note(text);
+      }
       this.#stateByPartition.set(partition, typeof state === 'string' ? undefined : state);
     }
     return this.#stateByPartition.get(partition);

@@ -13,12 +13,13 @@ export type OpenLetterLookup = (origin: MessageOrigin) => OpenLetter | undefined
 
 /**
  * Reads retry letters first, so that a message is not missed if its last attempt fails meanwhile.
+ * @param again lets a dead letter count as closed if its subscription does not say
  * @throws TransportError NOT_ALLOWED if retries may wait on a topic that the role cannot read
  */
 export async function readOpenLetters(
   inspection: Inspection,
   plan: HandlerPlan,
-  sinceMs: number,
+  { sinceMs, again }: { readonly sinceMs: number; readonly again: boolean },
 ): Promise<OpenLetterLookup> {
   const lettersByTopic = new Map<string | undefined, Map<string, OpenLetter>>();
   const add = ({ originTopic, originId }: MessageOrigin, kind: OpenLetter): void => {
@@ -37,9 +38,8 @@ export async function readOpenLetters(
         const letter = new StoredLetter(message, queue);
         if (letter.standing !== 'own' || letter.ownerPlan !== plan) continue;
         const isAcknowledged = await inspection.isAcknowledged(queue.subscription, message.id);
-        if (isAcknowledged === false) add(letter.origin, 'dead-letter');
-        // Skipping these would leave no way to replay a message whose letter is long gone.
-        if (isAcknowledged === undefined) {
+        if (!(isAcknowledged ?? again)) add(letter.origin, 'dead-letter');
+        else if (isAcknowledged === undefined) {
           inspection.note(`Replayed messages may still have letters on ${queue.topic}, which a redrive runs again.`);
         }
       }

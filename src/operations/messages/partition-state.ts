@@ -1,9 +1,8 @@
-// Reads the cursors of a partition from Pulsar's admin API or the embedded broker, without subscribing.
+// Reads the cursors of a partition from Pulsar's admin API or the embedded or development broker, without subscribing.
 import { comparePositions } from '../../core/client/entry-order.js';
 import { parseMessageId, type MessageId } from '../../core/message/message-id.js';
 import { partitionOf } from '../../core/message/topic-name.js';
 import type { Transport } from '../../ports/transport.js';
-import { toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
 import type { WireTransport } from '../../transports/wire/wire-transport.js';
 
 export interface PartitionState {
@@ -45,9 +44,9 @@ export async function readPartitionState(transport: Transport, partition: string
       isAcknowledged: (name, id) => broker.isAcknowledged(name, id),
     };
   }
-  if (client?.inspector.adminUrl === undefined) return 'PULSAR_ADMIN_URL ("adminUrl") is not set';
   if (!partition.startsWith('persistent://')) return 'the topic is scalable';
-  const stats = (await client.inspector.adminRequest(`${toTopicUrlPath(partition)}/internalStats`)) as InternalStats;
+  const stats = (await client?.inspector.internalStatsOf(partition)) as InternalStats | undefined;
+  if (stats === undefined) return 'PULSAR_ADMIN_URL ("adminUrl") is not set';
   const cursors = new Map(
     Object.entries(stats.cursors).map(([name, cursor]) => [
       decodeURIComponent(name.replaceAll('+', ' ')),

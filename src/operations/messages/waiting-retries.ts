@@ -150,7 +150,7 @@ async function advanceLetters(
       const hasCursor = (await inspection.isAcknowledged(subscription, id)) !== undefined;
       const isReadable = unreadable === undefined && schema !== 'deleted';
       const needsCopy = hasCursor && isReadable && isDelayed();
-      if (needsCopy && !(await lock.hold(id.topic, () => consumerOf(id.topic)))) return false;
+      if (needsCopy && !(await lock.hold(id.topic))) return false;
       const isAcknowledged = await inspection.isAcknowledged(subscription, id);
       // Another command has replaced the letter, or it came due while this one waited for the lock.
       if (isAcknowledged === true) continue;

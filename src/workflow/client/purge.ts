@@ -22,8 +22,9 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
   check.throwIfAny();
   const records = host.records.quiet;
   if (id !== undefined) {
-    await announceEnd(records, { name: workflow, id }, host.clock.now());
-    return Number(await records.runs.remove({ name: workflow, id }));
+    const key = { name: workflow, id };
+    await announceEnd(records, key, host.clock.now());
+    return Number(await records.runs.remove(key));
   }
   let count = 0;
   for (const filter of recordFiltersOf(workflow)) {
@@ -40,6 +41,7 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
 async function announceEnd(records: WorkflowRecords, key: WorkflowKey, atMs: number): Promise<void> {
   const record = await records.runs.getOutline(key);
   if (record === undefined) return;
+  await records.tombstones.add(key);
   const command = { kind: 'ending', id: key.id, ticket: permitRunIdOf(record), atMs } as const;
   const events = await records.permits.read(key).catch(ignoreDamagedOrUnreadable);
   for (const { limiter } of heldPermits(events ?? [])) {

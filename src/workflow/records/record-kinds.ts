@@ -87,6 +87,8 @@ export const RECORD_KINDS = {
   seedSecret: { prefix: 'pulsework/seeds/', form: 'value', cleanup: 'with-type' },
   /** The forks of a workflow and the cancellations that came after its failure, by its id. */
   forks: { prefix: 'pulsework/forks/', form: 'value', cleanup: 'with-workflow' },
+  /** The time at which somebody deleted a workflow, by a hash of its id. */
+  tombstone: { prefix: 'pulsework/deleted/', form: 'value', cleanup: 'expiry' },
   /** A client's query. It has the version of its workflow, so only a worker with that code leases it. */
   query: { prefix: 'pulsework/query/', form: 'request', controller: 'worker/query-task.ts', cleanup: 'after-use' },
   /** An immutable part of a limiter's waiters or holders. An attribute names the workflow type. */

@@ -2,9 +2,11 @@
 import { TransportError, toError } from '../../../core/base/errors.js';
 import { sleep } from '../../../core/base/waits.js';
 import { isScalableTopic, partitionName, placeholderLookupTopic } from '../../../core/message/topic-name.js';
-import { HttpStatusError, getJson, type HttpWriteRequest } from '../network/broker-http.js';
+import { HttpStatusError, getJson, toTopicUrlPath, type HttpWriteRequest } from '../network/broker-http.js';
 import { isPermanent, retryTransient } from '../network/retry-transient.js';
 import { formatHostPort } from '../network/service-url.js';
+import { connectionLostError } from '../network/server-errors.js';
+import { DEVELOPMENT_SERVER_VERSION } from '../protocol/connection-commands.js';
 import { fetchSegmentLayout } from './segment-layout-watch.js';
 import { mayHaveSegments } from './segment-layout-watches.js';
 import { hasClassicTopic, mayBeNamesakeLayout } from './namesake-topics.js';
@@ -137,6 +139,17 @@ export class ClusterInspector {
   async countTransactionCoordinators(isScalable = false): Promise<number> {
     if (isScalable) return retryTransient(() => fetchScalableCoordinatorCount(this.#context), this.#context.options);
     return (await this.#fetchPartitionCount(COORDINATOR_TOPIC)) ?? 0;
+  }
+
+  /** Asks the admin API or the development broker. Undefined if there is neither. @internal */
+  async internalStatsOf(partition: string): Promise<unknown> {
+    if (this.adminUrl !== undefined) return this.adminRequest(`${toTopicUrlPath(partition)}/internalStats`);
+    const { pool, options } = this.#context;
+    const connection = await retryTransient(() => pool.toService(), options);
+    if (connection.serverVersion !== DEVELOPMENT_SERVER_VERSION) return undefined;
+    const answer = await connection.request('GET_INTERNAL_STATS', { topic: partition }, partition);
+    if (answer.name === 'GET_INTERNAL_STATS_RESPONSE') return JSON.parse(answer.body.json);
+    throw connectionLostError(`GET_INTERNAL_STATS of ${partition}: unexpected response ${answer.name}`);
   }
 
   /**

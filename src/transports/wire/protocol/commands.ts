@@ -1,5 +1,6 @@
 // The supported commands of Pulsar's binary protocol (5.0). A command's type is also the field number of its body.
 import { CONNECTION_COMMANDS } from './connection-commands.js';
+import { DEVELOPMENT_COMMANDS } from './development-commands.js';
 import type { Decoded } from './message-type.js';
 import { NAMESPACE_COMMANDS } from './namespace-commands.js';
 import { SCALABLE_COMMAND_DEFINITIONS } from './scalable-commands.js';
@@ -14,6 +15,7 @@ export const COMMANDS = {
   ...SCHEMA_COMMANDS,
   ...SCALABLE_COMMAND_DEFINITIONS,
   ...TRANSACTION_COMMANDS,
+  ...DEVELOPMENT_COMMANDS,
 } as const;
 
 export type CommandName = keyof typeof COMMANDS;
