@@ -1,7 +1,7 @@
 // `pulsework pause`, `resume`, `release` and `skip`: control a handler on all workers.
 import type { Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
-import { findHandler, selectBlockedKey } from '../../operations/workers/command-target.js';
+import { findHandler, selectBlockedKey, selectBlockedMessage } from '../../operations/workers/command-target.js';
 import type { HandlerRow } from '../../operations/workers/status-summary.js';
 import type { CommandResult } from '../../operations/workers/worker-commands.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
@@ -17,6 +17,7 @@ interface ControlFlags {
   readonly timeout?: number;
   readonly reason?: string;
   readonly all?: boolean;
+  readonly yes?: boolean;
 }
 
 const PAST_TENSE_BY_ACTION = { pause: 'Paused', resume: 'Resumed', release: 'Released', skip: 'Skipped' } as const;
@@ -57,13 +58,13 @@ export function addReleaseCommand(program: Command, cli: Cli): void {
 }
 
 export function addSkipCommand(program: Command, cli: Cli): void {
-  addControlCommand(program, cli, 'skip <handler> <key>', {
+  addControlCommand(program, cli, 'skip <handler> <key-or-id>', {
     description: 'Apply the "deadLetter" option to the message that blocks a key, so that the key continues.',
-    examples: ['pulsework skip Billing.charge customer-7'],
+    examples: ['pulsework skip Billing.charge customer-7', 'pulsework skip Billing.charge 12:7:-1 --yes'],
     destructive: true,
   }).action((handler: string, key: string, flags: ControlFlags) =>
     runControlCommand(cli, handler, flags, async (row) => {
-      const keys = selectBlockedKey(row, key);
+      const keys = flags.yes === true ? selectBlockedMessage(row, key) : selectBlockedKey(row, key);
       const message = 'message' in keys ? `message ${keys.message.messageId}` : `the message that blocks ${key}`;
       await cli.confirm(`Skip ${message}? ${handler} dead-letters or drops it, as its "deadLetter" option says.`);
       return { action: 'skip', keys };

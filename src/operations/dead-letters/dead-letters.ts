@@ -152,7 +152,7 @@ export class DeadLetters {
     ).run();
   }
 
-  /** Removes letters permanently. Without a filter, it removes all of them. @throws ConfigurationError if every named filter lacks a value. */
+  /** Removes letters permanently. @throws ConfigurationError without `ids`, a filter that has a value, or `all` */
   async purge(options: PurgeOptions = {}): Promise<DeadLetterResult> {
     checkQuery('purge', options);
     const sweep = new LetterRemovalSweep(

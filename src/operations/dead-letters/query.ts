@@ -5,7 +5,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { truncateLetterText, type StoredLetter } from './stored-letter.js';
-import type { DeadLetter, DeadLetterQuery, RedriveOptions, RedriveRoute } from './types.js';
+import type { DeadLetter, DeadLetterQuery, PurgeOptions, RedriveOptions, RedriveRoute } from './types.js';
 import { escapeText } from '../escape-text.js';
 import { loggedIdsOf } from '../trace-id.js';
 
@@ -49,10 +49,12 @@ const READ_OPTIONS = {
 const PURGE_OPTIONS = {
   ...READ_OPTIONS,
   dryRun: option.checkedSeparately(),
-};
+  all: option.boolean(),
+} satisfies OptionTable<PurgeOptions>;
 
 const REDRIVE_OPTIONS = {
-  ...PURGE_OPTIONS,
+  ...READ_OPTIONS,
+  dryRun: option.checkedSeparately(),
   via: option.checkedSeparately(),
   ratePerSecond: option.checkedSeparately(),
   maxDeliveries: option.checkedSeparately(),
@@ -76,14 +78,16 @@ export function checkQuery(call: 'list' | 'groups' | 'purge' | 'redrive', query:
 }
 
 /** A script whose variable is unset must not delete every letter. */
-function checkPurgeFilterHasValue(query: DeadLetterQuery, check: OptionChecker): void {
+function checkPurgeFilterHasValue(query: PurgeOptions, check: OptionChecker): void {
   const filters = FILTER_NAMES.filter((name) => name in query);
   const named = filters.length === 0 && 'topic' in query ? (['topic'] as const) : filters;
   const hasValue = (name: keyof DeadLetterQuery): boolean =>
     name === 'handler' ? query.handler !== undefined : (query[name] ?? undefined) !== undefined;
-  if (named.length === 0 || named.some(hasValue)) return;
+  if (query.all === true || named.some(hasValue)) return;
+  if (named.length === 0)
+    return check.problem('nothing is selected; pass "ids" or a filter, or "all" to purge every letter');
   const names = named.map((name) => `"${name}"`).join(', ');
-  check.problem(`no filter has a value (${names}); set one, or leave the filters out to purge every letter`);
+  check.problem(`no filter has a value (${names}); set one, or pass "all" to purge every letter`);
 }
 
 function checkRedriveOrPurgeOptions(options: RedriveOptions, check: OptionChecker): void {

@@ -47,6 +47,8 @@ export interface DeadLetterQuery {
 }
 
 export interface PurgeOptions extends DeadLetterQuery {
+  /** Required to purge without ids or a filter. @default false */
+  readonly all?: boolean | undefined;
   /** Counts the letters without changing anything. @default false */
   readonly dryRun?: boolean | undefined;
 }
@@ -58,7 +60,7 @@ export interface PurgeOptions extends DeadLetterQuery {
  */
 export type RedriveRoute = 'handler' | 'retry-topic' | 'source';
 
-export interface RedriveOptions extends PurgeOptions {
+export interface RedriveOptions extends Omit<PurgeOptions, 'all'> {
   /**
    * Without it, the requests of remote workflow steps are skipped.
    * @default `retry-topic` if the handler has one, otherwise `handler`

@@ -5,6 +5,8 @@ import type { BlockedKeySelection } from '../../runtime/status/report-types.js';
 import { findPlan } from './status-assessment.js';
 import type { HandlerRow } from './status-summary.js';
 
+const MESSAGE_ID_PATTERN = /^\d+(:-?\d+){2,3}$/;
+
 export function findHandler(
   rows: readonly HandlerRow[],
   plans: readonly HandlerPlan[],
@@ -30,6 +32,23 @@ export function findHandler(
     only === undefined
       ? `there is no such handler "${name}"; the known handlers and their subscriptions are: ${known}`
       : `several handlers are named "${name}"; pass --subscription with one of: ${named.map((row) => row.subscription).join(', ')} (in code, the "subscription" option)`,
+  );
+}
+
+/**
+ * Accepts only a message id, so that a repeated skip cannot reach the next message of the key.
+ * @throws PulseworkError CONFIGURATION_INVALID
+ */
+export function selectBlockedMessage({ blockedKeys }: HandlerRow, messageId: unknown): BlockedKeySelection {
+  const listed = blockedKeys.rows.find((row) => row.messageId === messageId);
+  if (listed !== undefined) return { message: { topic: listed.topic, messageId: listed.messageId } };
+  if (typeof messageId === 'string' && MESSAGE_ID_PATTERN.test(messageId)) return { messageId };
+  const blocker = blockedKeys.rows.find(({ key }) => key === messageId);
+  const advice =
+    blocker === undefined ? '"pulsework status" lists them' : `that key is blocked by ${blocker.messageId}`;
+  throw new PulseworkError(
+    'CONFIGURATION_INVALID',
+    `pass the id of the message to skip, because a repeat with its key would skip the next message too; ${advice}`,
   );
 }
 

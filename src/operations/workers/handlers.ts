@@ -11,7 +11,7 @@ import { planApplication } from '../application-plan.js';
 import { resolveFullTopicName, type PulseworkConfig } from '../config.js';
 import { readOnce } from '../monitor/cached-read.js';
 import { takeRemoteReadings } from '../monitor/remote-readings.js';
-import { findHandler, selectBlockedKey } from './command-target.js';
+import { findHandler, selectBlockedKey, selectBlockedMessage } from './command-target.js';
 import { buildHandlerOverview } from './handler-overview.js';
 import { describeMissingCheck } from './silent-consumers.js';
 import { findPlan } from './status-assessment.js';
@@ -122,11 +122,11 @@ export class Handlers {
 
   /**
    * Applies the handler's `deadLetter` option to the message that blocks a key, so that the key continues.
-   * @param key a key, or a message id from `status`. With an id, a repeated call cannot skip the key's next message.
+   * @param messageId from `status`. A key is rejected, because a repeated call would skip its next message.
    */
-  async skip(handler: string, key: string, options: HandlerCommandOptions = {}): Promise<HandlerCommandResult> {
+  async skip(handler: string, messageId: string, options: HandlerCommandOptions = {}): Promise<HandlerCommandResult> {
     assertValidOptions('skip', COMMAND_OPTIONS, options);
-    return this.#send(handler, options, (row) => ({ action: 'skip', keys: selectBlockedKey(row, key) }));
+    return this.#send(handler, options, (row) => ({ action: 'skip', keys: selectBlockedMessage(row, messageId) }));
   }
 
   /** The commands print more than the public results have. The caller closes the result's `watch`. @internal */
