@@ -1,4 +1,5 @@
 // Describes the broker, namespace and databases on which a command is about to act.
+import type { Command } from 'commander';
 import { withoutCredentials } from '../core/base/errors.js';
 import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
 import { listStoreUses, type StoreUse } from '../operations/application-databases.js';
@@ -8,7 +9,7 @@ import { databaseOf } from '../ports/store-database.js';
 import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
 import { parsePulsarOrHttpUrl } from '../transports/wire/network/service-url.js';
 import { addressOfPool } from './pool-address.js';
-import type { TargetUse } from './target-uses.js';
+import { targetUseOf, type TargetUse } from './target-uses.js';
 
 interface Connection {
   /** Undefined for a command that uses only the stores. */
@@ -40,6 +41,14 @@ export function describeTarget(
     );
   }
   return lines;
+}
+
+/** A repair that runs a handler counts in any case, because a handler can use a database that the config does not declare. */
+export function mayChangeStore(command: Command, config: PulseworkConfig): boolean {
+  if (command.name() === 'dashboard') return command.opts()['readOnly'] !== true;
+  if (command.name() === 'run' && !command.parent?.parent) return listUsedStores(config, 'all').length > 0;
+  const use = targetUseOf(command);
+  return use !== undefined && use.changes && use.stores !== 'none';
 }
 
 function listUsedStores(config: PulseworkConfig, stores: TargetUse['stores']): readonly StoreUse[] {

@@ -42,8 +42,10 @@ export function findHandler(
 export function selectBlockedMessage({ blockedKeys }: HandlerRow, messageId: unknown): BlockedKeySelection {
   const listed = blockedKeys.rows.find((row) => row.messageId === messageId);
   if (listed !== undefined) return { message: { topic: listed.topic, messageId: listed.messageId } };
-  if (typeof messageId === 'string' && MESSAGE_ID_PATTERN.test(messageId)) return { messageId };
   const blocker = blockedKeys.rows.find(({ key }) => key === messageId);
+  // The message no longer blocks a key, and the workers will say so.
+  if (blocker === undefined && typeof messageId === 'string' && MESSAGE_ID_PATTERN.test(messageId))
+    return { key: messageId };
   const advice =
     blocker === undefined ? '"pulsework status" lists them' : `that key is blocked by ${blocker.messageId}`;
   throw new PulseworkError(
