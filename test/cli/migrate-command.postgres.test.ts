@@ -54,6 +54,18 @@ test.for(Object.keys(CONFIGS))(
   },
 );
 
+test.for(['in a row', 'at once'])('migrate twice %s creates the structure of one run', async (timing, { postgres }) => {
+  const run = () => runCli(['migrate'], { config: twoStores(postgres) });
+  await run();
+  const structure = await structureOf(postgres);
+  await postgres.pool.query(`DROP SCHEMA ${postgres.schema} CASCADE`);
+
+  const results = timing === 'at once' ? await Promise.all([run(), run()]) : [await run(), await run()];
+
+  expect(results.map(({ code }) => code)).toEqual([0, 0]);
+  expect(await structureOf(postgres)).toEqual(structure);
+});
+
 test.for(['applied', 'printed'])(
   'the role named in `migrate --grant` can use the stores, with the migration SQL %s by the command',
   async (how, { postgres }) => {

@@ -146,7 +146,8 @@ async function operateSecondWorker(variables: Readonly<Record<string, string>>):
   await operate('publish', 'entries', '--key', 'ann', '--data', '"bad"');
   await operate('publish', 'entries', '--key', 'ann', '--data', '"good"');
   await expect.poll(() => operate('status', '--json')).toContain('"ann"');
-  await operate('skip', 'entries', 'ann', '--yes');
+  const [, messageId] = /key ann is blocked by message (\S+)/.exec(await operate('status'))!;
+  await operate('skip', 'entries', messageId!, '--yes');
   await worker.prints('booked good');
 
   await operate('retries', 'run', 'hooks', '--yes');

@@ -4,7 +4,7 @@ import { days, defineHandler, effects, success } from 'pulsework';
 import type { PulseworkConfig } from 'pulsework/operations';
 import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
 import { memoryWorkflowStore } from 'pulsework/workflow';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { describeTarget } from '../../src/cli/target.js';
 import { runCli, type CliSetup } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
@@ -39,7 +39,6 @@ it.each([
   ['schedules pause order nightly', ['Target: namespace public/default, database south.']],
   ['publish orders --data 1 --dry-run', ['Target: broker URL, namespace public/default.']],
   ['publish orders --data 1 --dry-run --namespace acme/north', ['Target: broker URL, namespace acme/north.']],
-  ['workflows delete order a --namespace acme/north', ['Target: namespace acme/north, database south.', WARNING]],
   ['workflows delete order a --namespace public/default', ['Target: namespace public/default, database south.']],
   ['workflows list --namespace acme/north', [WARNING]],
   ['workflows list', []],
@@ -51,7 +50,38 @@ it.each([
 });
 
 it('a script gets neither line', async () => {
-  expect(await targetOf('workflows delete order a --namespace acme/north', { tty: false })).toEqual([]);
+  expect(await targetOf('workflows delete order a', { tty: false })).toEqual([]);
+  expect(await targetOf('workflows list --namespace acme/north', { tty: false })).toEqual([]);
+});
+
+it.each([
+  'workflows cancel order a --yes',
+  'workflows delete-all order --dry-run',
+  'schedules delete order nightly --yes',
+  'outbox drop --all --yes',
+  'dead-letters redrive --all --yes',
+  'replay --handler book --since 1h --yes',
+  'erase-outcomes --handler book a --yes',
+  'migrate',
+  'dashboard --port 0',
+  'run --no-health',
+])('`%s` refuses a foreign namespace before it opens a store', async (line) => {
+  const open = vi.fn();
+  const store = storeWith(memoryWorkflowStore(), { name: 'south', open });
+  const config = {
+    namespace: 'acme/south',
+    handlers: [defineHandler(book)],
+    workflows: { store, definitions: [order] },
+  };
+
+  const result = await runCli([...line.split(' '), '--namespace', 'acme/north'], {
+    config,
+    env: { PULSAR_URL: dev.serviceUrl },
+  });
+
+  expect(result.code).toBe(2);
+  expect(result.stdout + result.stderr).toContain('the stores of this config belong to acme/south');
+  expect(open).not.toHaveBeenCalled();
 });
 
 it("PULSEWORK_NAMESPACE counts as the config's namespace", async () => {

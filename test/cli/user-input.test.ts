@@ -148,7 +148,7 @@ describe('`init` in a folder with a Latin-1 file', () => {
 
 it.each([
   'dead-letters list --limit 20 --limit 100 --namespace acme/dev --namespace public/default --key a --key a',
-  'dead-letters purge --dry-run --url pulsar://127.0.0.1:1 --url URL',
+  'dead-letters purge --all --dry-run --url pulsar://127.0.0.1:1 --url URL',
   'dead-letters import - --subscription a --subscription b --config missing.mjs --config CONFIG',
   'workflows cancel-all order --dry-run --namespace acme/dev --namespace public/default',
 ])('a later option overrides an earlier one in `%s`', async (line) => {

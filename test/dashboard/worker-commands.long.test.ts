@@ -107,7 +107,10 @@ it('`pulsework release` and `skip` unblock a key, and fail if no such key is blo
   expect((await run('resume', 'charge')).stderr).toBe('');
   expect((await run('status')).stdout).toMatch(/key bob is blocked by message \S+ on \S+: declined/);
   expect(await run('skip', 'charge', 'bob')).toMatchObject({ code: 2, stdout: '' });
-  expect((await run('skip', 'charge', 'bob', '--yes')).stdout).toContain('Skipped 1 message of charge.');
+  const byKey = await run('skip', 'charge', 'bob', '--yes');
+  expect(byKey).toMatchObject({ code: 2, stdout: '' });
+  const [, messageId] = /that key is blocked by (\S+)/.exec(byKey.stderr)!;
+  expect((await run('skip', 'charge', messageId!, '--yes')).stdout).toContain('Skipped 1 message of charge.');
   expect((await run('release', 'charge', 'bob')).code).toBe(1);
   await expect.poll(() => handled, WAIT).toEqual(['ann-1', 'bob-2']);
 });

@@ -40,7 +40,7 @@ export async function takeLetterTrip(codec: Codec, original: unknown, edit: unkn
     const importLine = (text: string) => letters.import({ input: [Buffer.from(text)] });
     let line = '';
     for await (const exported of letters.export()) line += exported;
-    await letters.purge();
+    await letters.purge({ all: true });
 
     const violations: string[] = [];
     const editedLine = line.replace('"payload":{', `"payload":{"added":1${line.includes('"payload":{}') ? '' : ','}`);

@@ -94,7 +94,9 @@ it('dead-letters export writes complete messages and never overwrites a file', a
 });
 
 it.each([
-  ['purge', {}, 2, 'permanently delete 2 dead letters'],
+  ['purge --yes', {}, 2, 'nothing is selected'],
+  ['purge --limit 1 --yes', {}, 2, 'nothing is selected'],
+  ['purge --all', {}, 2, 'permanently delete 2 dead letters'],
   ['redrive', { tty: true, stdin: 'n\n' }, 1, 'redrive 2 dead letters by running the handler'],
   ['redrive --dry-run --yes', {}, 0, 'Would redrive 2 dead letters'],
   ['redrive --payload {} --yes', {}, 2, 'exactly one id'],
@@ -123,7 +125,7 @@ it.each([
 it('dead-letters purge deletes only the messages that its prompt counted', async () => {
   await world.store(3);
   const stdin = new PassThrough();
-  const purge = start('purge', { tty: true, stdin });
+  const purge = start('purge --all', { tty: true, stdin });
   await until(() => purge.output.stderr.includes('[y/N]'));
   await world.store(1);
 

@@ -52,7 +52,7 @@ it('an import restores purged dead letters with their ids and schema, and they c
   await world.fail(handlers, 3, source);
   const before = await listAll(letters);
   const text = await exportAll(letters);
-  await letters.purge();
+  await letters.purge({ all: true });
 
   expect(await importText(text, letters)).toEqual({ imported: 3, existing: 0, failure: undefined });
 
@@ -71,7 +71,7 @@ it('a dead letter import restores a binary key, an ordering key, the event time 
   const publisher = await world.transport().publisher(world.queue, { initialSubscription: 'billing' });
   await publisher.publish({ ...fields, properties: {} }, publisher.nextSequenceId());
   const text = await exportAll(world.letters());
-  await world.letters().purge();
+  await world.letters().purge({ all: true });
 
   await importText(text);
 
@@ -153,7 +153,7 @@ it('an import restores a payload with an integer that is too large for a double'
   await publisher.publish({ payload, properties: { REAL_TOPIC: world.source } }, publisher.nextSequenceId());
   const letters = world.letters();
   const text = await exportAll(letters);
-  await letters.purge();
+  await letters.purge({ all: true });
 
   expect(await importText(text, letters)).toEqual({ imported: 1, existing: 0, failure: undefined });
   expect(await listAll(letters)).toMatchObject([{ bytes: payload }]);

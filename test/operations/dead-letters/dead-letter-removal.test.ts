@@ -86,9 +86,9 @@ describe('on a shared topic', () => {
     await world.fail(application(), 3);
     const letters = world.letters(application());
 
-    expect(await letters.purge({ limit: 2 })).toMatchObject({ completed: 2 });
+    expect(await letters.purge({ all: true, limit: 2 })).toMatchObject({ completed: 2 });
     expect(backlogs()).toEqual([4, 4]);
-    expect(await letters.purge()).toMatchObject({ completed: 4 });
+    expect(await letters.purge({ all: true })).toMatchObject({ completed: 4 });
     expect(backlogs()).toEqual([0, 0]);
   });
 });
@@ -201,7 +201,7 @@ describe('an import of an Avro letter', () => {
     const letters = world.letters(handlers);
     let line = '';
     for await (const exported of letters.export()) line += exported;
-    await letters.purge();
+    await letters.purge({ all: true });
     return [letters, line];
   }
 

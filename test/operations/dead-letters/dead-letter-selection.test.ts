@@ -95,7 +95,7 @@ it('a dry run of a purge lists the distinct failure reasons, with one example fo
   const missing = [1, 2, 3, 4, 5].map((id) => `order ${id} is missing`);
   await failWith([...missing, 'status 503', 'status 503', 'status 402']);
 
-  expect((await world.letters().purge({ dryRun: true })).reasons).toEqual([
+  expect((await world.letters().purge({ all: true, dryRun: true })).reasons).toEqual([
     { reason: 'order 1 is missing', count: 5, isExample: true },
     { reason: 'status 503', count: 2, isExample: false },
     { reason: 'status 402', count: 1, isExample: false },

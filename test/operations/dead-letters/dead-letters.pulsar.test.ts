@@ -98,7 +98,7 @@ test('an import restores purged dead letters with their ids, and encrypts them a
   const before = (await listAll(letters)).map(({ id, payload, failedAtMs }) => ({ id, payload, failedAtMs }));
   const input = [];
   for await (const line of letters.export()) input.push(Buffer.from(line));
-  await letters.purge();
+  await letters.purge({ all: true });
 
   const results = [await letters.import({ input }), await letters.import({ input })];
 
@@ -147,7 +147,7 @@ test('a limit selects the same letters of a partitioned topic in every call, wit
 
   for (const start of [0, 100, 200]) {
     expect(await ids(100)).toEqual(all.slice(start, start + 100));
-    await letters.purge({ limit: 100 });
+    await letters.purge({ all: true, limit: 100 });
   }
 
   expect(await ids()).toEqual(all.slice(300));

@@ -76,7 +76,7 @@ it('a dry-run redrive changes nothing, and a purge limited to its snapshot does 
   await world.store(2);
 
   expect([selected, broker.topics()]).toEqual([3, [world.queue]]);
-  expect(await letters.purge({ snapshot })).toMatchObject({ completed: 3 });
+  expect(await letters.purge({ all: true, snapshot })).toMatchObject({ completed: 3 });
   expect(await listAll(letters)).toHaveLength(2);
 });
 

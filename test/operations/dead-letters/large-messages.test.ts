@@ -38,7 +38,7 @@ it('a deeply nested dead letter can be printed, opened, exported and imported', 
   await storeLetter(world, 'deep', deep);
   const input = [];
   for await (const line of letters.export()) input.push(Buffer.from(line));
-  await letters.purge();
+  await letters.purge({ all: true });
   await letters.import({ input });
 
   const [letter] = await listAll(letters);

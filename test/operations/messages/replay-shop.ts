@@ -1,7 +1,7 @@
 // A shop whose handler "pricing" publishes the bills that start the workflow "pay".
 import { defineHandler, seconds, skip, success, topic } from 'pulsework';
 import { memoryOutbox } from 'pulsework/testing';
-import { defineWorkflow, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
+import { defineWorkflow, signalOn, startOn, type ExtendedFlow, type WorkflowStore } from 'pulsework/workflow';
 import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 import { messagesOf } from './messages-kit.js';
@@ -20,6 +20,8 @@ export interface Setup {
   readonly declaresOutput?: boolean;
   readonly idReuse?: 'after-end';
   readonly hasOutbox?: boolean;
+  readonly retentionMs?: number;
+  readonly store?: WorkflowStore;
   /** The start trigger shares its topic with a signal trigger. */
   readonly signalsOnBills?: boolean;
   /** Replaces options of the workflow "pay". */
@@ -60,7 +62,8 @@ export async function shop(setup: Setup = {}) {
     run: async () => undefined,
   });
   const outbox = hasOutbox ? { outbox: memoryOutbox() } : {};
-  const kit = await messagesOf({ handlers: [pricing], ...running(pay, audit), ...outbox });
+  const workflows = { ...running(pay, audit).workflows!, retentionMs: setup.retentionMs };
+  const kit = await messagesOf({ handlers: [pricing], workflows, ...outbox }, setup.store);
   async function publish<T>(to: Parameters<typeof kit.fleet.publish<T>>[0], ...payloads: T[]) {
     for (const payload of payloads) await kit.fleet.publish(to, payload, { key: 'k' });
     await kit.fleet.advanceBy(seconds(1));

@@ -49,7 +49,7 @@ it('a repeated import undoes a purge once, and neither the export nor the log ho
   await placeOrders(fleet);
   await withLetters(fleet, async (letters) => {
     for await (const line of letters.export()) lines.push(Buffer.from(line));
-    await letters.purge();
+    await letters.purge({ all: true });
   });
   await fleet.deploy(billing(collectInto(charged)));
   await withLetters(fleet, async (letters) => {

@@ -88,39 +88,28 @@ test('`retries run` by id works for four messages at once, and a later command f
   expect(await service.sentInTheEnd()).toEqual(MAILS);
 });
 
-test.for([0, 3])(
-  '`retries run` warns and goes on if the consumer limit leaves no room for its lock, with %i partitions',
-  async (partitions, { pulsar }) => {
-    const service = await withLimit(pulsar, 3, partitions);
-    await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
+test.for([
+  { limit: 'maxConsumersPerTopic', count: 2, partitions: 0 },
+  { limit: 'maxConsumersPerTopic', count: 2, partitions: 3 },
+  { limit: 'maxSubscriptionsPerTopic', count: 2, partitions: 0 },
+] as const)(
+  '`retries run` copies nothing if $limit leaves no room for its lock, with $partitions partitions',
+  async ({ limit, count, partitions }, { pulsar }) => {
+    const service = await withLimit(pulsar, count, partitions, limit);
+    if (limit === 'maxConsumersPerTopic') await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
 
-    const result = await service.run('retries run mail --yes --json');
+    const result = await service.run('retries run mail --yes', { code: 1 });
 
-    const notes = [
-      expect.stringContaining('overlapping commands can repeat retries. Raise maxConsumersPerTopic.') as string,
-    ];
-    expect(result.json()).toEqual([{ total: MAILS.length, notes, isComplete: true }]);
-    expect(await service.sentInTheEnd()).toEqual(MAILS);
+    expect(result.stderr).toMatch(new RegExp(`leaves no room for the lock.*raise ${limit}`));
+    expect(service.sent).toEqual([]);
   },
 );
-
-test('`retries run` warns and goes on if the subscription limit leaves no room for its lock', async ({ pulsar }) => {
-  const service = await withLimit(pulsar, 2, 0, 'maxSubscriptionsPerTopic');
-
-  const result = await service.run('retries run mail --yes --json');
-
-  const notes = [expect.stringContaining('Raise maxSubscriptionsPerTopic.') as string];
-  expect(result.json()).toEqual([{ total: MAILS.length, notes, isComplete: true }]);
-  await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
-  expect(await service.sentInTheEnd()).toEqual(MAILS);
-});
 
 test('two `retries run` take turns if the consumer limit has room for only one lock', async ({ pulsar }) => {
   const service = await withLimit(pulsar, 4, 0);
 
-  const results = await twiceAtOnce(() => service.run('retries run mail --yes'));
+  await twiceAtOnce(() => service.run('retries run mail --yes'));
 
-  for (const { stderr } of results) expect(stderr).not.toContain('can repeat retries');
   await service.startWorker(wire({ serviceUrl: pulsar.address.serviceUrl }));
   expect(await service.sentInTheEnd()).toEqual(MAILS);
 });

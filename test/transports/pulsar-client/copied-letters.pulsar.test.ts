@@ -62,7 +62,7 @@ test.for(['retry-topic', 'source', 'handler'] as const)(
     await expect.poll(async () => (await letters.groups()).groups).toHaveLength(1);
     const input: Buffer[] = [];
     for await (const line of letters.export()) input.push(Buffer.from(`${line}\n`));
-    await letters.purge();
+    await letters.purge({ all: true });
 
     expect(await letters.import({ input })).toMatchObject({ imported: 1 });
     await letters.redrive({ via });

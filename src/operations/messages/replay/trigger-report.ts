@@ -80,6 +80,7 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
       `${replaces} ${runs(replaced)}. A replacement deletes the history and runs every step again. It does not undo a completed run.`,
     ...[...replay.replacedCountByRisk].map(([risk, count]) => `This includes ${runs(count)} ${risk}.`),
     dryRun === true &&
+      again === true &&
       started > 0 &&
       `Would start ${runs(started)} whose id is free. A workflow that was deleted, or whose retention has ended, runs again.`,
     omitted['same-input'] > 0 && `${keeps} ${runs(omitted['same-input'])} whose input is already the newest.`,

@@ -3,6 +3,7 @@ import { PulseworkError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { WorkflowRecord, WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
+import { DEFAULT_WORKFLOWS_OPTIONS } from '../../../workflow/base/workflows-options.js';
 import type { RuntimeClientRegistration } from '../../../workflow/client/workflow-client.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
 import type { EventMessage, StartEvent } from '../../../workflow/events/event-message.js';
@@ -24,6 +25,11 @@ import { MessageDecoder } from './message-decoder.js';
 /** Resolves to undefined if the store has no tables yet. */
 type OpenStore = () => Promise<ValidationDependencies | undefined>;
 
+interface TriggerStore {
+  readonly openStore: OpenStore;
+  readonly retentionMs: number;
+}
+
 /** The triggers of one workflow type that share a subscription, and therefore a handler. */
 export class Trigger {
   readonly workflow: string;
@@ -35,11 +41,18 @@ export class Trigger {
   readonly canStart: boolean;
   readonly canCancel: boolean;
   readonly signalNames: readonly string[];
+  /** How long the store keeps an ended workflow. */
+  readonly retentionMs: number;
   readonly #subscription: TriggerSubscription;
   readonly #decoder: MessageDecoder;
   readonly #openStore: OpenStore;
 
-  constructor(workflow: string, subscription: TriggerSubscription, inspection: Inspection, openStore: OpenStore) {
+  constructor(
+    workflow: string,
+    subscription: TriggerSubscription,
+    inspection: Inspection,
+    { openStore, retentionMs }: TriggerStore,
+  ) {
     const { name, versions } = subscription;
     this.workflow = workflow;
     this.plan = inspection.planOf(name);
@@ -50,6 +63,7 @@ export class Trigger {
     this.signalNames = versions.flatMap(({ triggers }) =>
       triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : [])),
     );
+    this.retentionMs = retentionMs;
     this.#subscription = subscription;
     this.#decoder = new MessageDecoder(this.plan, inspection);
     this.#openStore = openStore;
@@ -67,6 +81,10 @@ export class Trigger {
 
   async recordOf(id: string): Promise<WorkflowRecord | undefined> {
     return (await this.#openStore())?.records.runs.get({ name: this.workflow, id });
+  }
+
+  async deletedMsOf(id: string): Promise<number | undefined> {
+    return (await this.#openStore())?.records.tombstones.deletedMsOf({ name: this.workflow, id });
   }
 
   async historyOf(id: string): Promise<WorkflowSnapshot | undefined> {
@@ -91,9 +109,13 @@ export class ApplicationTriggers {
     const names = new Set([...newestFirst.map(({ name }) => name), ...running.flatMap(({ host }) => host.names)]);
     this.all = [...names].flatMap((name) => {
       const host = registrationOf(name, running)?.host;
+      const triggerStore = {
+        openStore: host ? async () => host : openConfigured,
+        retentionMs: (host ?? config.workflows)?.retentionMs ?? DEFAULT_WORKFLOWS_OPTIONS.retentionMs,
+      };
       return triggerSubscriptionsOf(host?.versions(name) ?? newestFirst.filter((each) => each.name === name))
         .filter((subscription) => inspection.start.plans.some((plan) => plan.name === subscription.name))
-        .map((subscription) => new Trigger(name, subscription, inspection, host ? async () => host : openConfigured));
+        .map((subscription) => new Trigger(name, subscription, inspection, triggerStore));
     });
   }
 
