@@ -6,7 +6,7 @@ import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from '../../../workflow/base/workflows-options.js';
 import type { RuntimeClientRegistration } from '../../../workflow/client/workflow-client.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
-import type { EventMessage, StartEvent } from '../../../workflow/events/event-message.js';
+import { eventTopicName, type EventMessage, type StartEvent } from '../../../workflow/events/event-message.js';
 import type { ValidationDependencies } from '../../../workflow/intake/event-validation.js';
 import {
   eventsByVersion,
@@ -20,15 +20,11 @@ import { handlerLabelOf } from '../../handler-labels.js';
 import { openStoredWorkflows, type StoredWorkflows } from '../../rehearse/base/stored-workflows.js';
 import { WorkflowHandlers } from '../../workflow-handlers.js';
 import type { Inspection } from '../inspection.js';
+import type { WorkflowIntake } from './forgotten-work.js';
 import { MessageDecoder } from './message-decoder.js';
 
 /** Resolves to undefined if the store has no tables yet. */
 type OpenStore = () => Promise<ValidationDependencies | undefined>;
-
-interface TriggerStore {
-  readonly openStore: OpenStore;
-  readonly retentionMs: number;
-}
 
 /** The triggers of one workflow type that share a subscription, and therefore a handler. */
 export class Trigger {
@@ -41,18 +37,11 @@ export class Trigger {
   readonly canStart: boolean;
   readonly canCancel: boolean;
   readonly signalNames: readonly string[];
-  /** How long the store keeps an ended workflow. */
-  readonly retentionMs: number;
   readonly #subscription: TriggerSubscription;
   readonly #decoder: MessageDecoder;
   readonly #openStore: OpenStore;
 
-  constructor(
-    workflow: string,
-    subscription: TriggerSubscription,
-    inspection: Inspection,
-    { openStore, retentionMs }: TriggerStore,
-  ) {
+  constructor(workflow: string, subscription: TriggerSubscription, inspection: Inspection, openStore: OpenStore) {
     const { name, versions } = subscription;
     this.workflow = workflow;
     this.plan = inspection.planOf(name);
@@ -63,7 +52,6 @@ export class Trigger {
     this.signalNames = versions.flatMap(({ triggers }) =>
       triggers.flatMap((each) => (each.kind === 'signal' ? each.signal : [])),
     );
-    this.retentionMs = retentionMs;
     this.#subscription = subscription;
     this.#decoder = new MessageDecoder(this.plan, inspection);
     this.#openStore = openStore;
@@ -83,10 +71,6 @@ export class Trigger {
     return (await this.#openStore())?.records.runs.get({ name: this.workflow, id });
   }
 
-  async deletedMsOf(id: string): Promise<number | undefined> {
-    return (await this.#openStore())?.records.tombstones.deletedMsOf({ name: this.workflow, id });
-  }
-
   async historyOf(id: string): Promise<WorkflowSnapshot | undefined> {
     return (await this.#openStore())?.records.runs.read({ name: this.workflow, id });
   }
@@ -94,6 +78,8 @@ export class Trigger {
 
 export class ApplicationTriggers {
   readonly all: readonly Trigger[];
+  /** By handler name. It has the triggers and the handlers of the workflow topics. */
+  readonly intakes: Map<string, WorkflowIntake> = new Map();
   #opening: Promise<StoredWorkflows | undefined> | undefined;
 
   /** @param running the workflows of this process, for a config that was taken from a running worker */
@@ -109,19 +95,35 @@ export class ApplicationTriggers {
     const names = new Set([...newestFirst.map(({ name }) => name), ...running.flatMap(({ host }) => host.names)]);
     this.all = [...names].flatMap((name) => {
       const host = registrationOf(name, running)?.host;
-      const triggerStore = {
-        openStore: host ? async () => host : openConfigured,
-        retentionMs: (host ?? config.workflows)?.retentionMs ?? DEFAULT_WORKFLOWS_OPTIONS.retentionMs,
-      };
-      return triggerSubscriptionsOf(host?.versions(name) ?? newestFirst.filter((each) => each.name === name))
+      const openStore = host ? async () => host : openConfigured;
+      const triggers = triggerSubscriptionsOf(host?.versions(name) ?? newestFirst.filter((each) => each.name === name))
         .filter((subscription) => inspection.start.plans.some((plan) => plan.name === subscription.name))
-        .map((subscription) => new Trigger(name, subscription, inspection, triggerStore));
+        .map((subscription) => new Trigger(name, subscription, inspection, openStore));
+      const worker = host ?? running.find((each) => each.host.names.includes(name))?.host;
+      const retentionMs = (worker ?? config.workflows)?.retentionMs ?? DEFAULT_WORKFLOWS_OPTIONS.retentionMs;
+      const addIntake = (plan: HandlerPlan, eventsOf: WorkflowIntake['eventsOf']): void => {
+        const deletedMsOf = async (id: string): Promise<number | undefined> =>
+          (worker ?? (await openConfigured()))?.records.tombstones.deletedMsOf({ name, id });
+        this.intakes.set(plan.name, { retentionMs, eventsOf, deletedMsOf });
+      };
+      for (const trigger of triggers) addIntake(trigger.plan, (message) => trigger.eventsOf(message));
+      const eventPlan = inspection.start.plans.find((plan) => plan.name === eventTopicName(name));
+      if (eventPlan !== undefined) addIntake(eventPlan, createEventReader(eventPlan, inspection));
+      return triggers;
     });
   }
 
   async close(): Promise<void> {
     await (await this.#opening?.catch(() => undefined))?.close();
   }
+}
+
+function createEventReader(plan: HandlerPlan, inspection: Inspection): WorkflowIntake['eventsOf'] {
+  const decoder = new MessageDecoder(plan, inspection);
+  return async (message) => {
+    const { delivery } = await decoder.decode(message);
+    return delivery && [delivery.payload as EventMessage];
+  };
 }
 
 /** A client may have only a contract, which lacks the triggers. */
