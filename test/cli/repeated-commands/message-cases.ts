@@ -47,7 +47,7 @@ async function rejectedOutboxMessages(shop: Shop, flags: string): Promise<Prepar
   const lead = (await outbox.store.lead())!;
   const rows = await lead.claim({ limit: 10, exceptTopics: [], nowMs: 0 });
   for (const { id } of rows) await lead.refuse(id, { reason: 'too large', nowMs: 0 });
-  await lead.resign();
+  await lead.end();
   const finish = async (): Promise<void> => {
     expect(await outbox.refused({ limit: 10 })).toMatchObject([{ id: rows[1]!.id }]);
     await shop.startWorker({ outbox });

@@ -76,7 +76,7 @@ it('a message that a new subscription will receive runs only with again', async 
 
 it.each([false, true])('a second replay is refused while the first runs (again: %s)', async (again) => {
   const { fleet, use, replay, charges, bank } = await billing();
-  bank.answer = () => fleet.pause(seconds(10));
+  bank.answer = () => new Promise((resolve) => fleet.clock.setTimer(seconds(10), () => resolve(null)));
 
   const results = await use((messages) => Promise.allSettled([1, 2].map(() => messages.replay({ ...ALL, again }))));
 
