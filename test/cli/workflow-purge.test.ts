@@ -20,5 +20,6 @@ it.each([
   const config = { workflows: { store, definitions: [order] } };
   const result = await runCli(['workflows', 'purge', ...line.split(' ')], { config });
   expect(result.stdout + result.stderr).toContain(text);
-  expect((await store.list({ limit: 9 })).map(({ name }) => name)).toEqual(left);
+  const names = (await store.list({ limit: 9 })).map(({ name }) => name);
+  expect(names.filter((name) => name !== 'pulsework/deleted/order')).toEqual(left);
 });

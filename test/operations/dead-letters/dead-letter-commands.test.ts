@@ -167,17 +167,14 @@ it('dead-letters purge lists the failure reasons with their counts before it ask
   expect(stderr).toMatch(/ {2}2 {2}gateway answered 503\n {2}1 {2}test card\nThis will permanently delete 3/);
 });
 
-it.each([
-  ['purge --yes', true],
-  ['purge --all --yes', false],
-  ['purge --handler charge --yes', false],
-])('dead-letters "%s" purges every dead letter (suggests --all: %s)', async (line, warns) => {
-  await world.store(2);
+it.each(['purge --all --yes', 'purge --handler charge --yes'])(
+  'dead-letters "%s" purges every dead letter',
+  async (line) => {
+    await world.store(2);
 
-  const { stderr } = await run(line);
-
-  expect([stderr.includes('pass --all'), await remaining()]).toEqual([warns, []]);
-});
+    expect([(await run(line)).code, await remaining()]).toEqual([0, []]);
+  },
+);
 
 it('dead-letters import undoes a purge', async () => {
   await world.store(3);

@@ -137,12 +137,22 @@ it.each([
   expect(await remaining()).toEqual([0, 1]);
 });
 
+it.each([undefined, { limit: 1 }, { all: false }])(
+  'a purge with %o is rejected and deletes nothing',
+  async (options) => {
+    await world.store(2);
+
+    await expect(world.letters().purge(options)).rejects.toThrow('nothing is selected');
+    expect(await remaining()).toEqual([0, 1]);
+  },
+);
+
 it.each<[PurgeOptions, number[]]>([
   [{ handler: 'charge', since: undefined }, []],
   [{ handler: null }, [0, 1]],
   [{ ids: [] }, [0, 1]],
   [{ search: 'K1' }, [0]],
-  [{ dryRun: undefined }, []],
+  [{ all: true, dryRun: undefined }, []],
 ])('a purge with the filter %o leaves the dead letters %j', async (selection, expected) => {
   await world.store(2);
 

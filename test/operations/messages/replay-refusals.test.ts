@@ -2,7 +2,7 @@
 import { days, defineHandler, hours, idempotent, memoryIdempotencyStore, seconds, success, topic } from 'pulsework';
 import { Messages } from 'pulsework/operations';
 import { memoryWorkflowStore } from 'pulsework/workflow';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { messagesOf, texts } from './messages-kit.js';
 import { bill, bills, payments, shop } from './replay-shop.js';
 
@@ -48,13 +48,17 @@ it('a replay that cannot read the acknowledgements runs only with again', async 
   const { fleet, charges } = await billing();
   const replay = (again: boolean) =>
     fleet.operate((config, transport) => {
-      vi.spyOn(fleet.broker, 'stats').mockImplementationOnce(() => {
-        throw new Error('the broker is busy');
+      // Like Pulsar without an admin address, this transport cannot ask for the cursors.
+      const blind = new Proxy(transport, {
+        get(target, name) {
+          const member: unknown = name === 'broker' ? undefined : Reflect.get(target, name);
+          return typeof member === 'function' ? (member.bind(target) as unknown) : member;
+        },
       });
-      return new Messages({ ...config, transport }).replay({ ...ALL, again });
+      return new Messages({ ...config, transport: blind }).replay({ ...ALL, again });
     });
 
-  await expect(replay(false)).rejects.toThrow(/nothing was replayed.*the broker is busy/);
+  await expect(replay(false)).rejects.toThrow(/nothing was replayed.*PULSAR_ADMIN_URL/);
   expect(charges).toEqual(['a']);
 
   await replay(true);
@@ -110,7 +114,7 @@ describe('a replay to a trigger', () => {
     for (const options of [STARTS, { ...STARTS, newest: true }, { handler: 'pulsework-workflow-pay:payments' }]) {
       expect(await replay(options)).toMatchObject({ selected: 0, isComplete: false });
     }
-    expect((await replay(STARTS)).notes).toEqual(texts(/a workflow that was deleted/));
+    expect((await replay(STARTS)).notes).toEqual(texts(/is ordered/, /a workflow that was deleted/));
     expect(await fleet.workflows.describe('pay', 'ann')).toBeUndefined();
 
     await replay({ ...STARTS, again: true });
@@ -132,7 +136,7 @@ describe('a replay to a trigger', () => {
     await publish(bills, bill('ann'));
     await fleet.advanceBy(hours(3));
 
-    expect(await replay(STARTS)).toMatchObject({ selected: 0, notes: texts(/older than "retentionMs"/) });
+    expect(await replay(STARTS)).toMatchObject({ selected: 0, notes: texts(/is ordered/, /older than "retentionMs"/) });
     expect(await fleet.workflows.describe('pay', 'ann')).toBeUndefined();
   });
 });

@@ -59,19 +59,23 @@ describe('a trigger whose topic has starts and signals', () => {
     expect(await replay({ ...STARTS, newest: false })).toMatchObject({ completed: 2, nextCommands: [] });
   });
 
-  it('is complete although a signal belongs to a run that is kept', async () => {
+  it('asks for no other replay id although a signal belongs to a run that is kept', async () => {
     const { publish, replay } = await shop(mixed);
     await publish(bills, bill('a'), refund('a'));
 
-    expect(await replay(STARTS)).toMatchObject({ selected: 0, isComplete: true, workflows: counts(0, 0, 1) });
+    expect(await replay(STARTS)).toMatchObject({
+      selected: 0,
+      notes: texts(/^Kept 1 run/, /^No message ran\.$/),
+      workflows: counts(0, 0, 1),
+    });
   });
 });
 
 describe('a replay to a signal trigger with "newest"', () => {
-  it('is complete if the range has no signal', async () => {
+  it('says only that nothing ran if the range has no signal', async () => {
     const { replay } = await shop();
 
-    expect(await replay(SIGNALS)).toMatchObject({ isComplete: true, notes: [] });
+    expect(await replay(SIGNALS)).toMatchObject({ isComplete: false, notes: ['No message ran.'] });
   });
 
   it('sends no signal that came after the run was replaced, and suggests no other signal trigger', async () => {
@@ -82,7 +86,12 @@ describe('a replay to a signal trigger with "newest"', () => {
     await replay(STARTS);
     await publish(payments, bill('a'));
 
-    expect(await replay(SIGNALS)).toMatchObject({ scanned: 1, selected: 0, isComplete: true, nextCommands: [] });
+    expect(await replay(SIGNALS)).toMatchObject({
+      scanned: 1,
+      selected: 0,
+      notes: ['No message ran.'],
+      nextCommands: [],
+    });
   });
 });
 

@@ -311,8 +311,8 @@ describe('a replay to a trigger', () => {
 
     expect(await replay(STARTS)).toMatchObject({
       selected: 0,
-      isComplete: true,
-      notes: texts(/^Kept 1 run of pay whose input is already the newest\.$/),
+      isComplete: false,
+      notes: texts(/^Kept 1 run of pay whose input is already the newest\.$/, /^No message ran\.$/),
     });
   });
 

@@ -99,7 +99,7 @@ it.each([
   expect(await replay(fleet, SIGNALS)).toMatchObject({ selected: 1, completed: 1, isComplete: true, nextCommands: [] });
   await unplug('rightOpen');
   for (const repeat of [STARTS, SIGNALS, { ...STARTS, replayId: 'other' }]) {
-    expect(await replay(fleet, repeat)).toMatchObject({ selected: 0, isComplete: true });
+    expect(await replay(fleet, repeat)).toMatchObject({ selected: 0, skipped: 0, isComplete: false });
   }
   expect(bank).toEqual({ wrong: SETTLED_AGAIN, wrongOpen: RELEASED_AND_SETTLED, right: SETTLED, rightOpen: SETTLED });
 });

@@ -196,7 +196,7 @@ async function selectionOf(fields: Partial<ReceivedMessage>) {
   const { broker, inspection } = await observe({ release: { handlers: [handler('index', 'pages')] } });
   const id = await broker.publish('pages', { payload: null, properties: {} });
   Object.assign(inspection, { clock: new FakeClock(100) });
-  const options = { handler: 'index', since: new Date(0) };
+  const options = { handler: 'index', since: new Date(0), again: true };
   const selector = new MessageSelector(inspection, options, () => undefined, undefined);
   const [selection] = await selector.select(receivedMessage({ id, ...fields }));
   return selection;
