@@ -78,16 +78,14 @@ const skip: Drill = {
     await site.expectEffects({ [ACCOUNT]: ['valid', 'last'] });
     assert.equal(await site.countLetters('bookings', 'ledger'), 1);
 
-    const byKey = { variables: { MESSAGE_ID: ACCOUNT } };
-    site.ledger.disturb('skipped', 'fails');
-    await book(site, ACCOUNT, ['broken', 'skipped', 'final']);
+    await book(site, ACCOUNT, ['broken', 'final']);
     await untilBlockedBy(site, 'broken', 4);
-    await site.paste(block, byKey);
-    await untilBlockedBy(site, 'skipped', 2);
-    await site.paste(block, byKey);
+    const byKey = await site.run(`pulsework skip Ledger.book ${ACCOUNT} --yes 2>&1`, { mayFail: true });
+    await site.expectEffects({ [ACCOUNT]: ['valid', 'last'] });
+    const [, messageId] = /that key is blocked by (\S+)/.exec(byKey) ?? [];
+    await site.run(`pulsework skip Ledger.book ${messageId} --yes`);
     await site.expectEffects({ [ACCOUNT]: ['valid', 'last', 'final'] });
-    await site.untilLetters('bookings', 'ledger', 3);
-    section.requireWarning("a repeat then skips that key's next blocked message", block);
+    await site.untilLetters('bookings', 'ledger', 2);
   },
 };
 

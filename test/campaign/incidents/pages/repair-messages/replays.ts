@@ -76,7 +76,8 @@ const secondRepair: Drill = {
     // The first repair still has the bug.
     await site.paste(block, { variables });
     site.env['RELEASE'] = 'fixed';
-    await site.paste(block, { variables });
+    const [, reused] = await site.paste(block, { variables, mayFail: true });
+    assert.equal(reused!.code, 1);
     await site.expectEffects({ 'doc-1': ['misindex', 'misindex'] });
     section.requireWarning('Use a new `--replay-id` for each repair', block);
 
@@ -136,12 +137,14 @@ const overdueRetry: Drill = {
     if (!section.says('Set `PULSAR_ADMIN_URL`')) delete site.env['PULSAR_ADMIN_URL'];
     await replayKey('doc-with-url');
     delete site.env['PULSAR_ADMIN_URL'];
+    const plain = `pulsework replay --handler index --since ${since} --yes 2>&1`;
+    assert.match(await site.run(plain, { mayFail: true }), /nothing was replayed/);
     await replayKey('doc-without-url');
     await site.run('pulsework resume index');
     await healthy.audit();
     await untilRetries(site, 0);
     await site.expectEffects({ 'doc-with-url': ['index'], 'doc-without-url': ['index', 'index'] });
-    section.requireWarning('the message can run twice', block);
+    section.requireWarning('a waiting message can then run twice', block);
   },
 };
 
