@@ -20,8 +20,8 @@ const READING_COMMANDS = [
 ];
 /** These run until they are stopped. */
 const SERVERS = ['dev', 'run', 'dashboard'];
-/** `migrate-command.postgres.test.ts` repeats it. */
-const ON_POSTGRES = ['migrate'];
+/** `migrate-command.postgres.test.ts` and `provision.pulsar.test.ts` repeat these. */
+const ON_REAL_SERVERS = ['migrate', 'provision'];
 
 it('every command of the CLI has a case, unless it changes nothing', async () => {
   const lines = Object.keys(commandLines(createProgram(new Cli(process as never), await loadCommands())));
@@ -29,7 +29,7 @@ it('every command of the CLI has a case, unless it changes nothing', async () =>
     .filter((line) => !lines.some((other) => other.startsWith(`${line} `)))
     .map((line) => line.replace('pulsework ', ''));
 
-  const known = new Set([...CASES.map(({ command }) => command), ...READING_COMMANDS, ...SERVERS, ...ON_POSTGRES]);
+  const known = new Set([...CASES.map(({ command }) => command), ...READING_COMMANDS, ...SERVERS, ...ON_REAL_SERVERS]);
 
   expect(commands.toSorted()).toEqual([...known].toSorted());
 });

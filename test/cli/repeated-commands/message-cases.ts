@@ -71,14 +71,6 @@ export const MESSAGE_CASES: readonly RepeatCase[] = [
     effects: ['mail a', 'mail a'],
   },
   {
-    command: 'provision',
-    prepare: async (shop) => {
-      await shop.publish('mail', 'a');
-      return { args: '' };
-    },
-    effects: ['mail a'],
-  },
-  {
     command: 'pause',
     prepare: async (shop) => ({
       args: 'mail',

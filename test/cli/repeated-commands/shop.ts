@@ -36,9 +36,10 @@ class Ledger {
 
   /** @returns false if the service is down */
   call(service: string, subject?: string): boolean {
-    if (subject === MARKER) this.markerCount += 1;
+    const isMarker = subject?.startsWith(MARKER) === true;
+    if (isMarker) this.markerCount += 1;
     else (this.down.has(service) ? this.refusals : this.effects).push([service, subject].join(' ').trim());
-    return subject === MARKER || !this.down.has(service);
+    return isMarker || !this.down.has(service);
   }
 }
 
@@ -131,8 +132,8 @@ export async function openShop() {
   /** Returns once the workers have handled work that was sent after everything else. */
   async function letMarkersPass(): Promise<void> {
     const expected = ledger.markerCount + handlers.length;
-    for (const { name } of handlers) await runtime.publisher(topic(name)).publish(MARKER, { key: MARKER });
     const id = `${MARKER}-${expected}`;
+    for (const { name } of handlers) await runtime.publisher(topic(name)).publish(id, { key: MARKER });
     await workflows.start('order', { id, input: MARKER });
     await untilStatus('completed', id);
     await expect.poll(() => ledger.markerCount).toBe(expected);

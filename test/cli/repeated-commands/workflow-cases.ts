@@ -14,7 +14,7 @@ const untilEffect = ({ ledger }: Shop, effect: string) => expect.poll(() => ledg
 /** Starts the order `A-1`, and repairs the services once it has the status. */
 async function order(shop: Shop, plan: string, status: string, ...down: string[]): Promise<void> {
   for (const service of down) shop.ledger.down.add(service);
-  await shop.workflows.start('order', { id: 'A-1', input: plan });
+  await shop.workflows.start('order', { id: 'A-1', input: plan, attributes: { shop: 'north' } });
   await untilEffect(shop, 'charge');
   await expect.poll(() => shop.ledger.refusals).toHaveLength(down.length);
   await shop.untilStatus(status);
@@ -200,7 +200,7 @@ export const WORKFLOW_CASES: readonly RepeatCase[] = [
   },
   ...oneAndAll(
     'delete',
-    ['order A-1 --yes', 'order --id A-1 --yes'],
+    ['order A-1 --yes', 'order --attribute shop=north --yes'],
     (shop) => order(shop, 'plain', 'completed').then(() => ({ finish: expectGone(shop) })),
     SHIPPED,
   ),

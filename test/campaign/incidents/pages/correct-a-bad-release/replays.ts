@@ -55,7 +55,9 @@ export const replacedQuotes: Drill = {
     section.requireWarning('start a deleted or cancelled workflow again', section.block(1));
     section.requireWarning('If the workflows charge or ship, do not run that command', section.block(1));
 
-    await site.pasteTwice(section.block(2));
+    await site.paste(section.block(2));
+    // A repeat finds nothing to run, and exits with 1.
+    await site.paste(section.block(2), { mayFail: true });
     await site.expectEffects({ 'high-approved': [...WRONG_QUOTE, ...RIGHT_QUOTE] });
     await site.publishIds('approvals', ['high-waiting', 'high-paused', 'right-waiting']);
     const repaired = {
@@ -163,7 +165,7 @@ export const unpaidOrders: Drill = {
     };
     await site.expectEffects(repaired);
     // The list of keys is stale by now, and names paid orders.
-    await site.paste(section.block(2), { variables });
+    await site.paste(section.block(2), { variables, mayFail: true });
     await site.auditHealthyWork();
     await site.expectEffects(repaired);
   },
