@@ -66,7 +66,7 @@ export const replacedQuotes: Drill = {
       'right-waiting': RIGHT_QUOTE,
     };
     await site.expectEffects(repaired);
-    await site.paste(section.block(1));
+    await site.paste(section.block(1), { mayFail: true });
     await site.auditHealthyWork();
     await site.expectEffects(repaired);
   },
