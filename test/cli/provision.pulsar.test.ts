@@ -67,6 +67,22 @@ function transportOf(broker: RealPulsar, role: string) {
   return wire({ serviceUrl: broker.serviceUrl, authentication: tokenAuthentication(security.token(role)) });
 }
 
+test.for(['in a row', 'at once'])(
+  '`provision` twice %s leaves nothing to create',
+  LIMIT,
+  async (timing, { broker }) => {
+    const { run } = await managedNamespace(broker, timing.replaceAll(' ', '-'));
+    const provision = () => run(['provision', '--json'], { handlers: [charge] });
+
+    const results =
+      timing === 'at once' ? await Promise.all([provision(), provision()]) : [await provision(), await provision()];
+
+    expect(results.map(({ code }) => code)).toContain(0);
+    const statuses = ((await provision()).json() as ProvisionStep[]).map(({ status }) => status);
+    expect(new Set(statuses)).toEqual(new Set(['exists']));
+  },
+);
+
 test(
   'after `provision` and `migrate`, a worker runs with only produce and consume permissions and DML rights on the database',
   LIMIT,

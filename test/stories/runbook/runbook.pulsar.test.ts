@@ -297,7 +297,7 @@ incident(
     await expect.poll(() => state, WAIT).toMatchObject({ outputs: 41, ingested: 20 });
     await expect.poll(() => run('retries list'), WAIT).toContain('0 retries');
 
-    for (const text of ['Stored the pause', 'Stored the resume', 'doc-0', 'Retried 1 workflow']) {
+    for (const text of ['Stored the pause', 'Stored the unpause', 'doc-0', 'Retried 1 workflow']) {
       expect(await next()).toContain(text);
     }
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 21, ingested: 21 });

@@ -1,0 +1,86 @@
+// A bulk retry takes only roots, and leaves out what somebody has stopped.
+import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
+import { isCommandEntry, type JournalError } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { ReadMemo } from '../../workflow/client/read-memo.js';
+import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
+import { isChildOf } from '../../workflow/records/left-children.js';
+import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
+import { describeIfRegistered } from './related-runs.js';
+import type { WorkflowOperations } from './workflow-operations.js';
+
+/**
+ * A parent has undone its own work or gone on without its failed child, so that child must not run alone. A detached
+ * child is a root while its parent's history shows how it was started.
+ */
+export async function isRoot(operations: WorkflowOperations, record: WorkflowRecord, memo: ReadMemo): Promise<boolean> {
+  const { parent } = record;
+  if (parent === undefined) return true;
+  if (!operations.workflowNames.includes(parent.name)) return false;
+  const read = async (): Promise<ReadonlySet<string>> => {
+    const { journal } = await historyOf(operations, parent);
+    const starts = journal.filter(isCommandEntry).filter(({ awaits }) => awaits === 'start');
+    return new Set(starts.map(({ name, child: id = '' }) => workflowKeyString({ name, id })));
+  };
+  const detached = await memo.once('detached children', parent, read).catch(ignoreOutOfReach);
+  return detached?.has(workflowKeyString(record)) === true;
+}
+
+/**
+ * Whether a failed or stuck run was cancelled, or failed because its scope or a descendant was stopped. The retry of
+ * such a run would revive that work.
+ */
+export async function wasStopped(operations: WorkflowOperations, record: WorkflowRecord): Promise<boolean> {
+  if (record.status !== 'failed' && record.status !== 'stuck') return false;
+  if (record.error?.code === 'WORKFLOW_SCOPE_CANCELLED') return true;
+  const history = await historyOf(operations, record);
+  if (await hasCancellation(operations, record, history)) return true;
+  for (const { key, error } of childrenThatCausedFailure(history)) {
+    const child = await describeIfRegistered(operations, key).catch(ignoreOutOfReach);
+    const isStopped =
+      child !== undefined && isChildOf(child, record)
+        ? await wasChildStopped(operations, child)
+        : error.code === 'WORKFLOW_CANCELLED' || error.code === 'WORKFLOW_TERMINATED';
+    if (isStopped) return true;
+  }
+  return false;
+}
+
+async function wasChildStopped(operations: WorkflowOperations, child: WorkflowRecord): Promise<boolean> {
+  if (child.status === 'cancelled' || child.status === 'terminated') return true;
+  return (await wasStopped(operations, child).catch(ignoreOutOfReach)) === true;
+}
+
+/** The other children that ended as cancelled were usually stopped by the failing run itself. */
+function childrenThatCausedFailure(history: WorkflowHistory): readonly { key: WorkflowKey; error: JournalError }[] {
+  const { causes } = findFailurePoint(history, undefined);
+  const commands = history.journal.filter(isCommandEntry);
+  return history.journal.flatMap((entry) => {
+    if (entry.kind !== 'failed' || entry.isStopped === true || !causes.includes(entry.at)) return [];
+    const { name = '', child: id } = commands[entry.at] ?? {};
+    return id === undefined ? [] : { key: { name, id }, error: entry.error };
+  });
+}
+
+/**
+ * Whether a failed or stuck run was cancelled. The last error does not tell, because a cleanup may have failed. A timeout
+ * does not count, because nobody chose it.
+ */
+export async function wasCancelled(operations: WorkflowOperations, failed: WorkflowRecord): Promise<boolean> {
+  return hasCancellation(operations, failed, await historyOf(operations, failed));
+}
+
+async function hasCancellation(
+  operations: WorkflowOperations,
+  failed: WorkflowRecord,
+  { journal }: WorkflowHistory,
+): Promise<boolean> {
+  if (journal.some((entry) => entry.kind === 'cancelled' && entry.timeoutMs === undefined)) return true;
+  // A cancellation that arrives during the compensations stays unread.
+  return (await operations.hasPendingEvent(failed, 'cancel')) || operations.hasLateCancellation(failed);
+}
+
+function historyOf(operations: WorkflowOperations, { name, id }: WorkflowKey): Promise<WorkflowHistory> {
+  return operations.clientFor(name).history(name, id);
+}
