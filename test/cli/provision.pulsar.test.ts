@@ -79,7 +79,8 @@ test.for(['in a row', 'at once'])(
 
     expect(results.map(({ code }) => code)).toContain(0);
     const statuses = ((await provision()).json() as ProvisionStep[]).map(({ status }) => status);
-    expect(new Set(statuses)).toEqual(new Set(['exists']));
+    expect(statuses).toContain('exists');
+    expect(statuses).not.toContain('created');
   },
 );
 

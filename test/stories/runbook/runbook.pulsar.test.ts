@@ -303,10 +303,10 @@ incident(
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 21, ingested: 21 });
 
     const trigger = runtime.health().find(({ handler }) => handler.endsWith(':documents'))!.handler;
-    for (const text of ['Replayed 1 of 1', '1 suppressed']) {
-      expect(await run(`replay --handler ${trigger} --since 1h --key doc-7 --again --replay-id r1 --yes`)).toContain(
-        text,
-      );
+    for (const [code, text] of ['Replayed 1 of 1', '1 suppressed'].entries()) {
+      expect(
+        await run(`replay --handler ${trigger} --since 1h --key doc-7 --again --replay-id r1 --yes`, code),
+      ).toContain(text);
       expect(await workflows.handle('ingest', 'doc-7').result()).toBe(22);
     }
     const waiting = await workflows.start('ingest', { id: 'wait', input: 'wait' });
