@@ -50,7 +50,7 @@ export async function awaitChildren(host: ClientHost, workflow: WorkflowSnapshot
 function damagedChildError(workflow: WorkflowKey, child: WorkflowKey, cause: Error): PulseworkError {
   const problem = `workflow ${describeKey(workflow)} cannot be retried, because the history of its child ${describeKey(child)} is damaged`;
   const remedy =
-    'remove the child with "pulsework workflows purge", which runs no compensations; the retry then repeats all its steps with new idempotency keys';
+    'remove the child with "pulsework workflows purge", which runs no compensations; a retry with "from" then repeats all its steps with new idempotency keys';
   return new PulseworkError('STORE_FAILED', `${problem}; ${remedy}`, { cause });
 }
 
@@ -62,22 +62,6 @@ function childrenWithoutResult(
     const mayAppear = !hasFailed && names.includes(key.name);
     return { key, creationDeadlineMs: mayAppear ? (record.endedMs ?? 0) + CHILD_END_TIMEOUT_MS : -Infinity };
   });
-}
-
-/** The children that had not reported to their parent, and have not compensated their steps. A fork repeats their work. */
-export async function describeLeftChildren(
-  { journal }: Pick<WorkflowSnapshot, 'journal'>,
-  read: (key: WorkflowKey) => Promise<WorkflowRecord | undefined>,
-): Promise<readonly string[]> {
-  const left: string[] = [];
-  for (const { key } of uncompletedChildren(journal)) {
-    // The client may lack the type of a child that another service runs.
-    const child = await read(key).catch(() => undefined);
-    if (child?.status !== 'failed' && child?.status !== 'cancelled') {
-      left.push(`${describeKey(key)} is ${child?.status ?? 'in an unknown state'}`);
-    }
-  }
-  return left;
 }
 
 /** Returns the child as it is at the deadline, or undefined if this parent has no such child. */
