@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { toError } from '../core/base/errors.js';
 import { seconds, withoutUndefined } from '../core/base/options.js';
+import { DEFAULT_NAMESPACE } from '../core/message/topic-name.js';
 import type { PulseworkConfig } from '../operations/config.js';
 import { STOP_SIGNALS } from '../ports/process-signals.js';
 import type { Transport } from '../ports/transport.js';
@@ -74,10 +75,27 @@ export class Cli {
     if (spec.destructive === true) command.option('-y, --yes', 'do not ask for confirmation');
     return command
       .addHelpText('after', `\nExamples:\n  ${spec.examples.join('\n  ')}\n\n${EXIT_CODES_HELP}`)
-      .hook('preAction', () => {
+      .hook('preAction', async () => {
         this.#options = command.opts();
-        return this.#printTarget(command, spec);
+        await this.#refuseForeignNamespace(command);
+        await this.#printTarget(command, spec);
       });
+  }
+
+  /** `--namespace` selects only topics, so the command would change the stores of one tenant in the name of another. */
+  async #refuseForeignNamespace(command: Command): Promise<void> {
+    const { namespace } = this.#options;
+    if (namespace === undefined || findConfig(this.host, this.#options.config) === undefined) return;
+    // The command itself reports a config that does not load.
+    const config = await this.config().catch(() => undefined);
+    const configured = this.#configuredNamespace ?? DEFAULT_NAMESPACE;
+    if (config === undefined || namespace === configured) return;
+    const { mayChangeStore } = await import('./target.js');
+    if (!mayChangeStore(command, config)) return;
+    throw new CliError(
+      `the stores of this config belong to ${configured}, and --namespace selects only topics; use a config whose "namespace" is ${namespace}`,
+      EXIT.usage,
+    );
   }
 
   /** A container's terminal merges both streams, so `--json` and `--print` get no further output. */
