@@ -5,7 +5,6 @@ import { toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, plural } from '../frame/format.js';
 
-/** A whole page, so that the server sees a selected parent and its child together. */
 const WORKFLOWS_PER_REQUEST = 50;
 
 interface BulkRequest {

@@ -97,7 +97,7 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
   expect(await run('retry-all order --yes')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('Retried 3 workflows.'),
-    stderr: expect.stringContaining('Left out cleanup: it was cancelled.'),
+    stderr: expect.stringContaining('Left out cleanup: it was cancelled,'),
   });
   expect(idsOf(await workflows.list({ name: 'order', status: 'failed' }))).toEqual(leftOut);
 

@@ -245,7 +245,7 @@ describe('`retry` of a waiting rollback', () => {
 
     await settle();
     expect([code, stderr]).toEqual([1, expect.stringMatching(/Skipped: .*"held" is stuck.*resume it instead/)]);
-    expect(stderr).toContain('Left out plain-2: it was cancelled.');
+    expect(stderr).toContain('Left out plain-2: it was cancelled,');
     for (const id of ['plain-1', 'nested']) expect(await stateOf(id)).toEqual(['completed', 'charge', 'ship']);
     expect((await stateOf('held'))[0]).toBe('stuck');
     expect(await stateOf('plain-2')).toEqual(['stuck', 'charge', 'ship']);

@@ -104,7 +104,7 @@ test('the retry dialogs name a step that "from" gives a new key, and leave out a
 
   for (const button of ['Retry all matches', 'Retry 2 selected']) {
     await page.getByRole('button', { name: button }).click();
-    await dialog.getByText('Left out because they were cancelled: withdrawn.').waitFor();
+    await dialog.getByText('Left out because somebody stopped them or their children: withdrawn.').waitFor();
     await dialog.getByRole('button', { name: 'Retry 1 workflow' }).waitFor();
     await page.keyboard.press('Escape');
     await page.getByLabel('Select this page').check();

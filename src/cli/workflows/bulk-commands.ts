@@ -28,8 +28,9 @@ import { addRerunOptions, choiceOf, type RerunFlags } from './retry-review.js';
 const MISSED_FORKS_NOTE =
   'There are too many later workflows to find every unrecorded fork. A retry repeats the work of a fork.';
 
-const NOTE_BY_RESUME_OBSTACLE = {
+const NOTE_BY_OBSTACLE = {
   paused: 'it is paused. End the pause with "pulsework workflows unpause" and its id.',
+  child: 'it is a child. Retry its parent, which runs it again.',
   'crashes-workers': 'it crashes its workers. Deploy corrected code, and pass --include-crashing.',
 };
 
@@ -121,12 +122,13 @@ async function runBulkAction(cli: Cli, action: BulkAction, name: string, flags: 
 
 function* notesOn({ workflows, leftOutCancelled = [], leftOut = [] }: WorkflowSelection): Generator<string> {
   for (const { id, repeats, newKeys, wasCancelled } of workflows) {
-    for (const warning of [wasCancelled && 'It was cancelled, and the retry revives it.', repeats, newKeys]) {
+    for (const warning of [wasCancelled && 'Somebody stopped it, and the retry revives it.', repeats, newKeys]) {
       if (warning !== undefined) yield `${id}: ${warning}`;
     }
   }
-  for (const { id } of leftOutCancelled) yield `Left out ${id}: it was cancelled. Only --id selects it.`;
-  for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_RESUME_OBSTACLE[reason]}`;
+  for (const { id } of leftOutCancelled)
+    yield `Left out ${id}: it was cancelled, or failed because somebody stopped a part of it. Only --id selects it.`;
+  for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_OBSTACLE[reason]}`;
   const restart = describeRestart(workflows.map(({ compensated }) => compensated));
   if (restart !== undefined) yield restart;
 }

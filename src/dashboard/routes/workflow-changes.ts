@@ -7,7 +7,6 @@ import {
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
 import { BULK_ACTIONS, performBulkAction, type BulkResult } from '../../operations/workflows/bulk-actions.js';
-import { withoutChildrenOfTargets } from '../../operations/workflows/bulk-selection.js';
 import { markWorkflows } from '../../operations/workflows/bulk-marks.js';
 import { MARKS, type MarkRequest } from '../../operations/workflows/marks.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
@@ -72,7 +71,7 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
       return logBulkChange(request, targets, async (onProgress) => {
         if (action !== 'retry') return performBulkAction(operations, action, targets, onProgress);
         const choice = parseRerunChoice(request);
-        const changed = (await withoutChildrenOfTargets(operations, targets)).map((each) => ({ ...each, ...choice }));
+        const changed = targets.map((each) => ({ ...each, ...choice }));
         return performBulkAction(operations, action, changed, onProgress);
       });
     }),

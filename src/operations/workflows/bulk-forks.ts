@@ -23,7 +23,8 @@ import {
   type BulkFilter,
   type SelectedWorkflow,
 } from './bulk-selection.js';
-import { describeCancelledChildren, wasCancelled } from './bulk-eligibility.js';
+import { describeCancelledChildren } from './bulk-eligibility.js';
+import { wasCancelled } from './bulk-retry-scope.js';
 import { describeRerun } from './rerun-warnings.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 

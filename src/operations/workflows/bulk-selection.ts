@@ -1,12 +1,7 @@
 // Selects the workflows for a bulk action, with the warnings that the operator sees before confirming it.
 import { redactText } from '../../core/outcome/redaction.js';
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
-import {
-  WORKFLOW_STATUSES,
-  hasEnded,
-  readRunOrigin,
-  type WorkflowStatus,
-} from '../../core/records/workflow-journal.js';
+import { WORKFLOW_STATUSES, hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { ReadMemo } from '../../workflow/client/read-memo.js';
 import { describeFork } from '../../workflow/client/rerun-preview.js';
@@ -14,7 +9,7 @@ import { wrongStateError } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isBlockedForCrashes } from '../../workflow/records/crash-counts.js';
 import type { RerunChoice } from '../../workflow/rerun/rerun-request.js';
-import { canRetry, checkActionApplies, requireWorkflowRecord, type WorkflowTarget } from './actions.js';
+import { canRetry } from './actions.js';
 import {
   RESUMABLE_STATUSES,
   skipReasonOf,
@@ -27,11 +22,10 @@ import {
   describeCancelledChildren,
   describeWaitingRetry,
   findResumeObstacle,
-  isHandledByParent,
   latestRequestMsOf,
-  retryRevivesCancelled,
   type ResumeObstacle,
 } from './bulk-eligibility.js';
+import { isRoot, wasStopped } from './bulk-retry-scope.js';
 import { findForks, type ForkSearch } from './fork-search.js';
 import { describeRerun, type RerunWarning } from './rerun-warnings.js';
 import { StepsAtRiskFinder, type StepAtRisk } from './steps-at-risk.js';
@@ -71,26 +65,20 @@ export interface SelectionFilter extends BulkFilter {
   readonly choice?: RerunChoice | undefined;
 }
 
-export interface UnresumedWorkflow extends WorkflowKey {
-  readonly reason: ResumeObstacle;
+export interface LeftOutWorkflow extends WorkflowKey {
+  /** A retry leaves out a `child`. */
+  readonly reason: ResumeObstacle | 'child';
 }
 
 interface Candidates {
   readonly found: Map<string, Candidate>;
   readonly cancelled: readonly WorkflowKey[];
-  readonly unresumed: readonly UnresumedWorkflow[];
+  readonly leftOut: readonly LeftOutWorkflow[];
 }
 
-interface Candidate extends SelectedWorkflow, Pick<WorkflowRecord, 'parent'> {
+interface Candidate extends SelectedWorkflow {
   /** When the workflow last had the request, or 0. */
   readonly requestMs?: number;
-}
-
-/** The children that a retry of their parent does not run again. */
-interface IndependentChildren {
-  /** Earlier runs of the parent have continued as new, or belong to an earlier use of its id. */
-  readonly beforeRun: number;
-  readonly detachedKeys: readonly string[];
 }
 
 export interface WorkflowSelection {
@@ -101,12 +89,12 @@ export interface WorkflowSelection {
   readonly refused?: BulkResult['skipped'] | undefined;
   /** Set if there are too many later workflows to find every fork of the selected ones. */
   readonly mayMissForks?: true | undefined;
-  /** The workflows that a retry leaves out, because they were cancelled. Absent if there are none. */
+  /** The workflows that a retry leaves out, because they or the children that they needed were stopped. Absent if there are none. */
   readonly leftOutCancelled?: readonly WorkflowKey[] | undefined;
   /** The selected workflows whose cleanup a forced cancellation can abort. Absent if there are none. */
   readonly alreadyCancelled?: readonly WorkflowKey[] | undefined;
-  /** The workflows that a resume leaves out. Absent if there are none. */
-  readonly leftOut?: readonly UnresumedWorkflow[] | undefined;
+  /** The workflows that a resume or retry leaves out for another reason. Absent if there are none. */
+  readonly leftOut?: readonly LeftOutWorkflow[] | undefined;
 }
 
 /** Finds the matches to which the action applies. If there are too many, a repeated action reaches the others. */
@@ -118,7 +106,7 @@ export async function selectWorkflows(
   finder: StepsAtRiskFinder = new StepsAtRiskFinder(operations),
 ): Promise<WorkflowSelection> {
   const memo = new ReadMemo();
-  let { found, cancelled, unresumed } = await findCandidates(operations, action, { ...filter, limit }, async () => 0);
+  let { found, cancelled, leftOut } = await findCandidates(operations, action, { ...filter, limit }, async () => 0);
   const hasMore = found.size > limit;
   // A workflow that has had the request may match again, for example because its retry has failed too.
   if (hasMore) {
@@ -126,9 +114,9 @@ export async function selectWorkflows(
       // A refused retry goes to the end of the line, or a repeated command would never reach the others.
       const request = { ...filter.choice, kind: 'retry' } as const;
       if (action === 'retry') await operations.clientFor(record.name).checkRerun(record.name, record.id, request, memo);
-      return latestRequestMsOf(operations, action, record, memo);
+      return latestRequestMsOf(operations, action, record);
     };
-    ({ found, cancelled, unresumed } = await findCandidates(operations, action, { ...filter, limit }, (record) =>
+    ({ found, cancelled, leftOut } = await findCandidates(operations, action, { ...filter, limit }, (record) =>
       requestMsOf(record).catch((error: unknown) => {
         // This rethrows an error that is no reason to skip the workflow.
         skipReasonOf(record, error);
@@ -138,13 +126,13 @@ export async function selectWorkflows(
   }
   const last = lastInLine(found, limit);
   if (last !== undefined) found.delete(workflowKeyString(last));
-  const selected = await withoutRetriedChildren(operations, found, memo);
+  const selected = [...found.values()].map(({ requestMs: _requestMs, ...workflow }) => workflow);
   if (action === 'cancel') {
     const alreadyCancelled = await findAlreadyCancelled(operations, selected);
     const workflows = await withStepsAtRisk(finder, selected);
     return { workflows, hasMore, ...(alreadyCancelled.length > 0 && { alreadyCancelled }) };
   }
-  if (action !== 'retry') return { workflows: selected, hasMore, ...(unresumed.length > 0 && { leftOut: unresumed }) };
+  if (action !== 'retry') return { workflows: selected, hasMore, ...(leftOut.length > 0 && { leftOut }) };
   const maxRecords = MAX_RECORDS_IN_FORK_SEARCH[filter.id === undefined ? 'byFilter' : 'byId'];
   const { forks, isComplete } = await findForks(operations, selected, maxRecords);
   const workflows: SelectedWorkflow[] = [];
@@ -163,6 +151,7 @@ export async function selectWorkflows(
     ...(refused.length > 0 && { refused }),
     ...(!isComplete && { mayMissForks: true }),
     ...(cancelled.length > 0 && { leftOutCancelled: cancelled }),
+    ...(leftOut.length > 0 && { leftOut }),
   };
 }
 
@@ -175,11 +164,13 @@ async function findCandidates(
 ): Promise<Candidates> {
   const found = new Map<string, Candidate>();
   const cancelled: WorkflowKey[] = [];
-  const unresumed: UnresumedWorkflow[] = [];
-  // The action reports a workflow whose inbox is unreadable.
-  const obstacleOf = async (record: WorkflowRecord): Promise<ResumeObstacle | undefined> => {
+  const leftOut: LeftOutWorkflow[] = [];
+  const memo = new ReadMemo();
+  const obstacleOf = async (record: WorkflowRecord): Promise<LeftOutWorkflow['reason'] | undefined> => {
+    if (action === 'retry') return (await isRoot(operations, record, memo)) ? undefined : 'child';
     if (action !== 'resume') return undefined;
     const isCrashingWanted = includesCrashing ?? filter.id !== undefined;
+    // The action reports a workflow whose inbox is unreadable.
     return findResumeObstacle(operations, record, isCrashingWanted).catch(ignoreDamagedOrUnreadable);
   };
   let last: Candidate | undefined;
@@ -187,7 +178,7 @@ async function findCandidates(
     if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
     const obstacle = await obstacleOf(record);
     if (obstacle !== undefined) {
-      unresumed.push({ name: record.name, id: record.id, reason: obstacle });
+      leftOut.push({ name: record.name, id: record.id, reason: obstacle });
       continue;
     }
     const candidate = await toCandidate(operations, action, record, force);
@@ -199,7 +190,7 @@ async function findCandidates(
     last = lastInLine(found, limit);
     if (last?.requestMs === 0) break;
   }
-  return { found, cancelled, unresumed };
+  return { found, cancelled, leftOut };
 }
 
 /** The candidate with the latest request, if there are more than the limit. */
@@ -230,20 +221,18 @@ async function toCandidate(
   record: WorkflowRecord,
   force: boolean,
 ): Promise<Candidate | undefined> {
-  const { name, id, status, createdMs, run, error, parent } = record;
+  const { name, id, status, createdMs, run, error } = record;
   const detail =
     action === 'retry-now'
       ? await describeWaitingRetry(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause))
       : error?.message;
   if (action === 'retry-now' && detail === undefined) return undefined;
-  const candidate = { name, id, status, createdMs, parent, detail: redactDetail(operations, name, detail) };
+  const candidate = { name, id, status, createdMs, detail: redactDetail(operations, name, detail) };
   if (force) return { ...candidate, force };
   if (await hasUnreadRequest(operations, action, record)) return undefined;
   if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };
   if (action !== 'retry') return candidate;
-  const isCancelled = await retryRevivesCancelled(operations, record).catch(
-    (cause: unknown) => void skipReasonOf(record, cause),
-  );
+  const isCancelled = await wasStopped(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause));
   return { ...candidate, run, ...(isCancelled === true && { wasCancelled: true }) };
 }
 
@@ -319,76 +308,6 @@ function redactDetail(
   maxLength: number = MAX_ERROR_DETAIL_LENGTH,
 ): string | undefined {
   return text && redactText(text, operations.redactRuleFor(name)).slice(0, maxLength);
-}
-
-/** Leaves out the targets that the retry of another target runs again. */
-export async function withoutChildrenOfTargets(
-  operations: WorkflowOperations,
-  targets: readonly WorkflowTarget[],
-): Promise<WorkflowTarget[]> {
-  const retried = new Map<string, Candidate>();
-  for (const target of targets) {
-    const { name, id } = target;
-    try {
-      const record = await requireWorkflowRecord(operations.clientFor(name).handle(name, id));
-      const { status, createdMs, parent } = record;
-      checkActionApplies(record, target, { kind: 'retry' });
-      if (canRetry(status)) {
-        retried.set(workflowKeyString(target), { name, id, status, createdMs, parent, detail: undefined });
-      }
-    } catch (error) {
-      // The retry reports why it skips this target.
-      skipReasonOf({ name, id }, error);
-    }
-  }
-  const kept = new Set((await withoutRetriedChildren(operations, retried, new ReadMemo())).map(workflowKeyString));
-  return targets.filter((target) => kept.has(workflowKeyString(target)) || !retried.has(workflowKeyString(target)));
-}
-
-/** The retry of a parent runs its ended children again, unless they are independent of it. */
-async function withoutRetriedChildren(
-  operations: WorkflowOperations,
-  selected: ReadonlyMap<string, Candidate>,
-  memo: ReadMemo,
-): Promise<SelectedWorkflow[]> {
-  const independentByParent = new Map<Candidate, IndependentChildren>();
-  const workflows: SelectedWorkflow[] = [];
-  for (const [key, { parent: link, requestMs: _requestMs, ...workflow }] of selected) {
-    const parent = link && selected.get(workflowKeyString(link));
-    if (link !== undefined && parent !== undefined && hasEnded(parent.status) && hasEnded(workflow.status)) {
-      const independent = independentByParent.get(parent) ?? (await independentChildrenOf(operations, parent));
-      independentByParent.set(parent, independent);
-      // A handled child stays in the selection, so that the action reports it.
-      const isHandled = await isHandledByParent(operations, { ...workflow, parent: link }, memo).catch(
-        (error: unknown) => void skipReasonOf(link, error),
-      );
-      if (link.run >= independent.beforeRun && !independent.detachedKeys.includes(key) && !isHandled) continue;
-    }
-    workflows.push(workflow);
-  }
-  return workflows;
-}
-
-async function independentChildrenOf(
-  operations: WorkflowOperations,
-  { name, id }: WorkflowKey,
-): Promise<IndependentChildren> {
-  const history = await operations
-    .clientFor(name)
-    .handle(name, id)
-    .history()
-    // A parent that is gone or cannot be decoded is reported when the retry skips it.
-    .catch((error: unknown) => void skipReasonOf({ name, id }, error));
-  if (history === undefined) return { beforeRun: 0, detachedKeys: [] };
-  const origin = readRunOrigin(history.journal);
-  return {
-    beforeRun: origin === undefined ? history.record.run : (origin.firstRun ?? 0),
-    detachedKeys: history.journal.flatMap((entry) =>
-      entry.kind === 'command' && entry.awaits === 'start' && entry.child !== undefined
-        ? [workflowKeyString({ name: entry.name, id: entry.child })]
-        : [],
-    ),
-  };
 }
 
 /** Somebody chose to end a cancelled or terminated workflow, so it is retried only if its status is asked for. */

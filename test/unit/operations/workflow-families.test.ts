@@ -4,7 +4,7 @@ import { PulseworkError, defer, hours, poison, retryAfter, seconds } from '../..
 import { runFactsOf } from '../../../src/dashboard/routes/run-facts.js';
 import { MAX_SELECTED_WORKFLOWS, selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { selectForDeletion } from '../../../src/operations/workflows/bulk-delete.js';
-import { describeCancelledChildren, isHandledByParent } from '../../../src/operations/workflows/bulk-eligibility.js';
+import { describeCancelledChildren } from '../../../src/operations/workflows/bulk-eligibility.js';
 import { descendantForksOf, forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
 import { describeFailingStep } from '../../../src/operations/workflows/failing-steps.js';
 import { findForks } from '../../../src/operations/workflows/fork-search.js';
@@ -142,68 +142,6 @@ describe('a failed order', () => {
   });
 });
 
-describe("the check whether a parent has handled its child's failure", () => {
-  async function withChild(code: Code) {
-    const order = await withOrder(code);
-    const child = (await order.fleet.workflows.describe(part, 'p'))!;
-    const memo = new ReadMemo();
-    const isHandled = (purpose?: 'action') =>
-      order.fleet.run(isHandledByParent(order.operations, child, memo, purpose));
-    return { ...order, isHandled };
-  }
-  const failing: Code = (flow) => flow.child(part, 'fail', { id: 'p' });
-
-  it('is false for a detached child, whose start succeeded', async () => {
-    const { isHandled } = await withChild(async (flow) => {
-      await flow.startChild(part, 'fail', { id: 'p' });
-      await flow.step('pack', () => 1);
-    });
-
-    expect(await isHandled()).toBe(false);
-  });
-
-  it('is false if the child failed after the step that ended the parent', async () => {
-    const { isHandled } = await withChild(async (flow) => {
-      const shipment = flow.step('ship', () => poison('closed'));
-      const packing = flow
-        .sleep('gap', 100)
-        .then(() => flow.child(part, 'fail', { id: 'p' }))
-        .catch(() => flow.step('pack', () => 1));
-      await Promise.allSettled([shipment, packing]);
-      await shipment;
-    });
-
-    expect(await isHandled()).toBe(false);
-  });
-
-  it('is false once the parent is deleted', async () => {
-    const { fleet, isHandled } = await withChild(failing);
-    await fleet.workflows.handle('order', 'a').delete();
-
-    expect(await isHandled()).toBe(false);
-  });
-
-  it('reads a running parent once for a preview, and again for each action', async () => {
-    const { store, isHandled } = await withChild(async (flow) => {
-      await flow.child(part, 'fail', { id: 'p' }).catch(() => undefined);
-      await flow.signal('go');
-    });
-    const read = vi.spyOn(store, 'read');
-
-    for (const purpose of [undefined, undefined, 'action', 'action'] as const) await isHandled(purpose);
-
-    expect(read).toHaveBeenCalledTimes(3);
-  });
-
-  it('does not mistake a failure of the store for a damaged parent', async () => {
-    const { store, isHandled } = await withChild(failing);
-    const error = new PulseworkError('STORE_FORMAT_UNKNOWN', 'no key');
-    vi.spyOn(store, 'read').mockRejectedValue(error);
-
-    await expect(isHandled()).rejects.toBe(error);
-  });
-});
-
 it('a bulk resume leaves out a stuck workflow that has yet to read an earlier request', async () => {
   const { fleet, operations } = await withOrder((flow) =>
     flow.step('pay', () => Promise.reject(new Error('closed')), {
@@ -224,19 +162,6 @@ it('a bulk retry selects a failed workflow although its inbox has an unread requ
   vi.spyOn(operations, 'hasPendingEvent').mockImplementation(async (_, kind) => kind === 'resume');
 
   expect((await fleet.run(selectWorkflows(operations, 'retry', { status: 'failed' }))).workflows).toHaveLength(1);
-});
-
-it('a bulk retry at its limit prefers another workflow to a child whose parent has handled the failure', async () => {
-  const { fleet, operations } = await withOrder(async (flow) => {
-    await flow.startChild(part, 'fail', { id: 'q' });
-    await flow.sleep('gap', 100);
-    await flow.child(part, 'fail', { id: 'p' }).catch(() => null);
-  });
-
-  expect(await fleet.run(selectWorkflows(operations, 'retry', { name: 'part' }, 1))).toMatchObject({
-    workflows: [{ id: 'q' }],
-    hasMore: true,
-  });
 });
 
 it('a bulk cancellation leaves out a workflow that has yet to read an earlier cancellation', async () => {

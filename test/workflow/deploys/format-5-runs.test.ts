@@ -122,8 +122,14 @@ describe.each(Object.entries(CASES))('a run with %s', (_, story) => {
     await (await addWorker(old)).cancel('job', 'a');
     await clock.advanceBy(minutes(5));
     await stop();
-    await addWorker(current);
+    const workflows = await addWorker(current);
     await clock.advanceBy(minutes(1));
+    // This code has swallowed an earlier cancellation, so only a forced one reaches it.
+    if (story.cancellations !== undefined) {
+      expect((await read()).record.status).toBe('running');
+      await workflows.cancel('job', 'a', { force: true });
+      await clock.advanceBy(minutes(1));
+    }
 
     expect([(await read()).record.status, steps]).toEqual(['cancelled', ['charge']]);
   });
