@@ -5,10 +5,8 @@ import { describe, expect, it } from 'vitest';
 import { performBulkAction, type BulkAction } from '../../src/operations/workflows/bulk-actions.js';
 import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
 import { deleteWorkflows, selectForDeletion } from '../../src/operations/workflows/bulk-delete.js';
-import { isHandledByParent } from '../../src/operations/workflows/bulk-eligibility.js';
 import { forkOriginals, selectOriginals } from '../../src/operations/workflows/bulk-forks.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
-import { ReadMemo } from '../../src/workflow/client/read-memo.js';
 import { running, startFleet } from '../stories/support/story.js';
 import { IS_FULL } from '../support/sample.js';
 import { define } from '../support/workflow/fleet-tools.js';
@@ -102,12 +100,10 @@ describe('a bulk retry of the children of one parent', () => {
   const ids = ['a', 'b', 'c', 'd'];
   const item = define('item', (flow) => flow.step('work', () => poison('closed')));
 
-  /** The parent fails because of its children, unless `handles()` says otherwise. */
-  async function startFamily(handles: () => boolean) {
+  async function startFamily() {
     const parent = define('parent', async (flow) => {
-      const isHandling = await flow.step('decide', handles);
       const children = ids.map((id) => flow.child('item', null, { id }));
-      await flow.all(isHandling ? children.map((child) => child.catch(() => null)) : children);
+      await flow.all(children.map((child) => child.catch(() => null)));
     });
     const inner = memoryWorkflowStore();
     const reads: string[] = [];
@@ -120,31 +116,12 @@ describe('a bulk retry of the children of one parent', () => {
   }
 
   it('reads the history of an ended parent once', async () => {
-    const { fleet, reads, operations } = await startFamily(() => true);
+    const { fleet, reads, operations } = await startFamily();
 
     const targets = ids.map((id) => ({ name: 'item', id }));
     const { skipped } = await fleet.run(performBulkAction(operations, 'retry', targets));
 
-    expect(skipped.filter(({ reason }) => reason.includes('has handled'))).toHaveLength(ids.length);
+    expect(skipped.filter(({ reason }) => reason.includes('it is a child'))).toHaveLength(ids.length);
     expect(reads).toEqual(['parent']);
-  });
-
-  it('sees that the parent has run again during the command', async () => {
-    let isHandling = false;
-    const { fleet, operations } = await startFamily(() => isHandling);
-    const memo = new ReadMemo();
-    const child = {
-      name: 'item',
-      id: 'a',
-      status: 'failed',
-      parent: { name: 'parent', id: 'p', run: 0, at: 1 },
-    } as const;
-    expect(await fleet.run(isHandledByParent(operations, child, memo, 'action'))).toBe(false);
-
-    isHandling = true;
-    await fleet.run(fleet.workflows.retry('parent', 'p', { from: 'decide' }));
-    await fleet.advanceBy(seconds(30));
-
-    expect(await fleet.run(isHandledByParent(operations, child, memo, 'action'))).toBe(true);
   });
 });

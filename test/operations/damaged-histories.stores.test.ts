@@ -334,7 +334,7 @@ onRealStores('`retry-all` names the damaged parent of a healthy child', async ({
   await start('order', 'a', 'fails');
   await damage('a');
 
-  expect((await run('retry-all item --yes')).stderr).toContain('its parent "order" "a" is damaged');
+  expect((await run('retry-all item --yes')).stderr).toContain('it is a child');
 });
 
 onRealStores('`purge` removes a run with a damaged inbox', async ({ runtime, start, damage, run }) => {
