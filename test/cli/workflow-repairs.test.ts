@@ -134,22 +134,25 @@ async function openWithCancelledChildren() {
   return opened;
 }
 
-it('retry-all retries a run that failed because its child was cancelled', async () => {
+it('retry-all leaves out a run that failed because its child was cancelled', async () => {
   const { workflows, run } = await openWithCancelledChildren();
 
-  expect((await run('retry-all order --yes --json')).json()).toEqual([{ completed: 2, skipped: [], hasMore: false }]);
-  expect(await workflows.list({ name: 'order', status: 'failed' })).toEqual([]);
+  expect((await run('retry-all order --yes --json')).json()).toMatchObject([
+    { completed: 0, leftOutCancelled: { length: 2 } },
+  ]);
+  expect(await workflows.list({ name: 'order', status: 'failed' })).toHaveLength(2);
 });
 
-it.each(['retry-all order', 'fork-all order --status failed --from reserve'])(
-  '"%s" names each cancelled child whose work runs again',
-  async (line) => {
-    const { run } = await openWithCancelledChildren();
-    const { stderr } = await run(`${line} --dry-run`);
+it.each([
+  ['retry-all order --id child', ['c-1']],
+  ['retry-all order --id grandchild', ['c-2']],
+  ['fork-all order --status failed --from reserve', ['c-1', 'c-2']],
+])('"%s" names each cancelled child whose work runs again', async (line, children) => {
+  const { run } = await openWithCancelledChildren();
+  const { stderr } = await run(`${line} --dry-run`);
 
-    expect(revivedChildren(stderr)).toEqual(['c-1', 'c-2']);
-  },
-);
+  expect(revivedChildren(stderr)).toEqual(children);
+});
 
 it('retry-all names all cancelled children behind an error of the parent, except one that was repaired', async () => {
   const { clock, workflows, run } = await open(
@@ -168,7 +171,8 @@ it('retry-all names all cancelled children behind an error of the parent, except
   await workflows.retry('part', 'c-3');
   await clock.advanceBy(1_000);
 
-  expect(revivedChildren((await run('retry-all order --dry-run')).stderr)).toEqual(['c-1', 'c-2']);
+  expect((await run('retry-all order --dry-run')).stderr).toContain('Left out a:');
+  expect(revivedChildren((await run('retry-all order --id a --dry-run')).stderr)).toEqual(['c-1', 'c-2']);
 });
 
 it('retry-all names a terminated child, one that was cancelled in its own retry, and refuses a deleted one', async () => {
@@ -189,7 +193,9 @@ it('retry-all names a terminated child, one that was cancelled in its own retry,
   await workflows.cancel('part', 'c-3');
   await clock.advanceBy(1_000);
 
-  const { stderr } = await run('retry-all order --dry-run');
+  expect((await run('retry-all order --dry-run')).stderr.match(/^Left out \w/gm)).toHaveLength(3);
+  let stderr = '';
+  for (const id of ['a', 'b', 'c', 'd']) stderr += (await run(`retry-all order --id ${id} --dry-run`)).stderr;
   expect(revivedChildren(stderr)).toEqual(['c-1', 'c-3']);
   expect(stderr).toContain('"c-2" may have finished steps, but its history is gone');
 });
@@ -205,7 +211,7 @@ it('retry-all warns of a fork after a long list of cancelled children', async ()
   await workflows.handle('order', 'a').fork({ id: 'copy' });
   await clock.advanceBy(1_000);
 
-  const { stderr } = await run('retry-all order --from 4 --dry-run');
+  const { stderr } = await run('retry-all order --id a --from 4 --dry-run');
   expect(revivedChildren(stderr)).toContain('c-1');
   expect(stderr).toContain('so the work may be done twice');
 });

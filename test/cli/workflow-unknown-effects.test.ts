@@ -179,7 +179,7 @@ describe('`retry` of a waiting rollback', () => {
 
     await expect(fleet.workflows.handle('part', childId).retry()).rejects.toThrow(remedy);
     expect((await run(`retry part ${childId} --dry-run`)).stderr).toContain(remedy);
-    expect((await run('retry-all part --status failed --yes')).stderr).toContain(remedy);
+    expect((await run('retry-all part --status failed --yes')).stderr).toContain('it is a child');
     await run('retry order nested');
 
     await settle();
@@ -198,11 +198,11 @@ describe('`retry` of a waiting rollback', () => {
   });
 
   it('lets the child run again once the question has an answer', async () => {
-    const { run, settle, stateOf } = await withOrders('down', 'nested');
+    const { fleet, run, settle, stateOf } = await withOrders('down', 'nested');
     await run('mark-failed order nested part --yes');
     await settle();
 
-    expect(await run('retry-all part --status failed --yes')).toMatchObject({ code: 0 });
+    expect(await run(`retry part ${await childIdOf(fleet.workflows)} --yes`)).toMatchObject({ code: 0 });
 
     await settle();
     expect(await stateOf('nested')).toEqual(['failed', 'charge', 'refund', 'ship']);

@@ -99,12 +99,11 @@ it.each([
 });
 
 it('an order is left out if a signal has cancelled its scope', async () => {
-  const { fleet, after, retryAll } = await withOrder((flow) =>
-    flow.scope('fulfil', (scope) => {
-      flow.onSignal('withdrawn', () => scope.cancel());
-      return flow.signal('go');
-    }),
-  );
+  const { fleet, after, retryAll } = await withOrder((flow) => {
+    const work = flow.scope('fulfil', () => flow.signal('go'));
+    flow.onSignal('withdrawn', () => work.cancel());
+    return work;
+  });
   await after(fleet.workflows.signal('order', 'a', 'withdrawn', null));
 
   expect(await retryAll({ name: 'order' })).toMatchObject({ workflows: [], leftOutCancelled: [{ id: 'a' }] });

@@ -111,7 +111,7 @@ describe('the cancellation of a failed run', () => {
   });
 });
 
-it('a bulk retry selects a run whose scope a signal has cancelled, and warns', async () => {
+it('a bulk retry selects a run whose scope a signal has cancelled only by its id, and warns', async () => {
   const order = define('order', (flow) => {
     const work = flow.scope('fulfil', () => flow.sleep('wait', hours(1)));
     flow.onSignal('cancelled', () => work.cancel());
@@ -121,7 +121,9 @@ it('a bulk retry selects a run whose scope a signal has cancelled, and warns', a
   await fleet.workflows.signal(order, 'a', 'cancelled', null);
   await startAll(fleet, 'order', 'a');
 
-  const { workflows } = await select(fleet, 'order');
+  expect((await select(fleet, 'order')).workflows).toEqual([]);
+  const operations = new WorkflowOperations(fleet.worker(1).runtime);
+  const { workflows } = await fleet.run(selectWorkflows(operations, 'retry', { name: 'order', id: 'a' }));
   expect(workflows).toMatchObject([{ id: 'a', repeats: expect.stringContaining('a scope was cancelled') }]);
 });
 

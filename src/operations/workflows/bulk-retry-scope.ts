@@ -7,8 +7,16 @@ import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
 import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
+import { findRerunRisks } from '../../workflow/rerun/repeated-work.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
+
+interface FailedChild {
+  readonly key: WorkflowKey;
+  readonly error: JournalError;
+  /** Where the parent's journal has the failure. */
+  readonly index: number;
+}
 
 /**
  * A parent has undone its own work or gone on without its failed child, so that child must not run alone. A detached
@@ -36,7 +44,7 @@ export async function wasStopped(operations: WorkflowOperations, record: Workflo
   if (record.error?.code === 'WORKFLOW_SCOPE_CANCELLED') return true;
   const history = await historyOf(operations, record);
   if (await hasCancellation(operations, record, history)) return true;
-  for (const { key, error } of childrenThatCausedFailure(history)) {
+  for (const { key, error } of childrenThatFailedFirst(history)) {
     const child = await describeIfRegistered(operations, key).catch(ignoreOutOfReach);
     const isStopped =
       child !== undefined && isChildOf(child, record)
@@ -52,15 +60,29 @@ async function wasChildStopped(operations: WorkflowOperations, child: WorkflowRe
   return (await wasStopped(operations, child).catch(ignoreOutOfReach)) === true;
 }
 
-/** The other children that ended as cancelled were usually stopped by the failing run itself. */
-function childrenThatCausedFailure(history: WorkflowHistory): readonly { key: WorkflowKey; error: JournalError }[] {
-  const { causes } = findFailurePoint(history, undefined);
+/** A child that ended after the failure was usually stopped by the failing run itself. */
+function childrenThatFailedFirst(history: WorkflowHistory): readonly FailedChild[] {
+  const failure = findFailurePoint(history, undefined);
+  return failedChildrenToRerun(history, undefined).filter(({ index }) => index <= failure.index);
+}
+
+/**
+ * Leaves out the children that a scope has stopped. A child with a compensation that the failing run itself cancelled
+ * stays, because the history records that like a cancellation from outside.
+ */
+export function failedChildrenToRerun(
+  history: WorkflowHistory,
+  from: string | number | undefined,
+): readonly FailedChild[] {
   const commands = history.journal.filter(isCommandEntry);
-  return history.journal.flatMap((entry) => {
-    if (entry.kind !== 'failed' || entry.isStopped === true || !causes.includes(entry.at)) return [];
+  const failed = history.journal.flatMap((entry, index) => {
+    if (entry.kind !== 'failed' || entry.isStopped === true) return [];
     const { name = '', child: id } = commands[entry.at] ?? {};
-    return id === undefined ? [] : { key: { name, id }, error: entry.error };
+    return id === undefined ? [] : { key: { name, id }, error: entry.error, index };
   });
+  if (failed.length === 0) return [];
+  const rerun = new Set(findRerunRisks(history, { kind: 'retry', from }).childrenInDoubt.map(workflowKeyString));
+  return failed.filter(({ key }) => rerun.has(workflowKeyString(key)));
 }
 
 /**

@@ -14,7 +14,13 @@ it.each([[[]], [[0, 1]], [[1, 2, 4]], [[0, 2, 3, 6]], [[0, 1, 2, 3, 4, 5, 6]]])(
   async (acknowledged: number[]) => {
     const dev = closedAfterTest(await startDevBroker({ maxLedgerEntries: 2 }));
     const transport = closedAfterTest(wire({ serviceUrl: dev.serviceUrl }));
-    const spec = { topics: [TOPIC], type: 'shared', initialPosition: 'earliest', prefetch: 0 } as const;
+    const spec = {
+      topics: [TOPIC],
+      type: 'shared',
+      initialPosition: 'earliest',
+      prefetch: 0,
+      consumerName: 'test',
+    } as const;
     const consumer = await transport.subscribe({ ...spec, subscription: 'a+b c' });
     await transport.subscribe({ ...spec, subscription: 'idle' });
     const ids: MessageId[] = [];
