@@ -219,7 +219,7 @@ async function toCandidate(
   operations: WorkflowOperations,
   action: BulkAction,
   record: WorkflowRecord,
-  force: boolean,
+  force: boolean | undefined,
 ): Promise<Candidate | undefined> {
   const { name, id, status, createdMs, run, error } = record;
   const detail =
@@ -228,7 +228,7 @@ async function toCandidate(
       : error?.message;
   if (action === 'retry-now' && detail === undefined) return undefined;
   const candidate = { name, id, status, createdMs, detail: redactDetail(operations, name, detail) };
-  if (force) return { ...candidate, force };
+  if (force === true) return { ...candidate, force };
   if (await hasUnreadRequest(operations, action, record)) return undefined;
   if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };
   if (action !== 'retry') return candidate;
