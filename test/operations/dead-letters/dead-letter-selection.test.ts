@@ -95,7 +95,7 @@ it('a dry run of a purge lists the distinct failure reasons, with one example fo
   const missing = [1, 2, 3, 4, 5].map((id) => `order ${id} is missing`);
   await failWith([...missing, 'status 503', 'status 503', 'status 402']);
 
-  expect((await world.letters().purge({ dryRun: true })).reasons).toEqual([
+  expect((await world.letters().purge({ all: true, dryRun: true })).reasons).toEqual([
     { reason: 'order 1 is missing', count: 5, isExample: true },
     { reason: 'status 503', count: 2, isExample: false },
     { reason: 'status 402', count: 1, isExample: false },
@@ -137,12 +137,22 @@ it.each([
   expect(await remaining()).toEqual([0, 1]);
 });
 
+it.each([undefined, { limit: 1 }, { all: false }])(
+  'a purge with %o is rejected and deletes nothing',
+  async (options) => {
+    await world.store(2);
+
+    await expect(world.letters().purge(options)).rejects.toThrow('nothing is selected');
+    expect(await remaining()).toEqual([0, 1]);
+  },
+);
+
 it.each<[PurgeOptions, number[]]>([
   [{ handler: 'charge', since: undefined }, []],
   [{ handler: null }, [0, 1]],
   [{ ids: [] }, [0, 1]],
   [{ search: 'K1' }, [0]],
-  [{ dryRun: undefined }, []],
+  [{ all: true, dryRun: undefined }, []],
 ])('a purge with the filter %o leaves the dead letters %j', async (selection, expected) => {
   await world.store(2);
 

@@ -297,16 +297,16 @@ incident(
     await expect.poll(() => state, WAIT).toMatchObject({ outputs: 41, ingested: 20 });
     await expect.poll(() => run('retries list'), WAIT).toContain('0 retries');
 
-    for (const text of ['Stored the pause', 'Stored the resume', 'doc-0', 'Retried 1 workflow']) {
+    for (const text of ['Stored the pause', 'Stored the unpause', 'doc-0', 'Retried 1 workflow']) {
       expect(await next()).toContain(text);
     }
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 21, ingested: 21 });
 
     const trigger = runtime.health().find(({ handler }) => handler.endsWith(':documents'))!.handler;
-    for (const text of ['Replayed 1 of 1', '1 suppressed']) {
-      expect(await run(`replay --handler ${trigger} --since 1h --key doc-7 --again --replay-id r1 --yes`)).toContain(
-        text,
-      );
+    for (const [code, text] of ['Replayed 1 of 1', '1 suppressed'].entries()) {
+      expect(
+        await run(`replay --handler ${trigger} --since 1h --key doc-7 --again --replay-id r1 --yes`, code),
+      ).toContain(text);
       expect(await workflows.handle('ingest', 'doc-7').result()).toBe(22);
     }
     const waiting = await workflows.start('ingest', { id: 'wait', input: 'wait' });
