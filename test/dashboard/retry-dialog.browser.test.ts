@@ -91,7 +91,10 @@ test('the fork dialog names the signals that the fork would wait for, and can de
 test('the retry dialogs name a step that "from" gives a new key, and leave out a cancelled workflow', async (context) => {
   const timeOut = () => Promise.reject(new Error('no answer'));
   const options = { onCancel: 'finish', redelivery: { maxDeliveries: 1 } } as const;
-  const job = define('job', (flow) => withCleanup(flow.signal('go'), () => flow.step('charge', timeOut, options)));
+  const job = define('job', (flow) => {
+    const charge = () => (flow.id === 'paid' ? timeOut() : poison('declined'));
+    return withCleanup(flow.signal('go'), () => flow.step('charge', charge, options));
+  });
   const { board, workflows, reaches } = await openShop(context, { definitions: [job] });
   await (await workflows.start(job, { id: 'paid', input: null })).signal('go');
   const withdrawn = await workflows.start(job, { id: 'withdrawn', input: null });
