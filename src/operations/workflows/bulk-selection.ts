@@ -159,7 +159,7 @@ export async function selectWorkflows(
 async function findCandidates(
   operations: WorkflowOperations,
   action: BulkAction,
-  { limit, includesCrashing, force = false, choice: _choice, ...filter }: SelectionFilter & { readonly limit: number },
+  { limit, includesCrashing, force, choice: _choice, ...filter }: SelectionFilter & { readonly limit: number },
   requestMsOf: (record: WorkflowRecord) => Promise<number>,
 ): Promise<Candidates> {
   const found = new Map<string, Candidate>();
