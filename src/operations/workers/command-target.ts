@@ -43,11 +43,12 @@ export function selectBlockedMessage({ blockedKeys }: HandlerRow, messageId: unk
   const listed = blockedKeys.rows.find((row) => row.messageId === messageId);
   if (listed !== undefined) return { message: { topic: listed.topic, messageId: listed.messageId } };
   const blocker = blockedKeys.rows.find(({ key }) => key === messageId);
-  // The message no longer blocks a key, and the workers will say so.
-  if (blocker === undefined && typeof messageId === 'string' && MESSAGE_ID_PATTERN.test(messageId))
+  // The reports list only the first keys, so the workers look up any other id.
+  if (blocker === undefined && typeof messageId === 'string' && MESSAGE_ID_PATTERN.test(messageId)) {
     return { key: messageId };
+  }
   const advice =
-    blocker === undefined ? '"pulsework status" lists them' : `that key is blocked by ${blocker.messageId}`;
+    blocker === undefined ? '"pulsework status" and the log show it' : `that key is blocked by ${blocker.messageId}`;
   throw new PulseworkError(
     'CONFIGURATION_INVALID',
     `pass the id of the message to skip, because a repeat with its key would skip the next message too; ${advice}`,

@@ -64,7 +64,8 @@ export function unblock(runner: ObservedRunner, command: CommandAction): number 
 export function unblockKeys(runner: ObservedRunner, action: 'release' | 'skip', keys: BlockedKeySelection): number {
   const isSelected = ({ key, topic, messageId }: BlockedKey): boolean => {
     if ('message' in keys) return topic === keys.message.topic && messageId === keys.message.messageId;
-    return 'key' in keys ? keyMatchesText(key, keys.key) : true;
+    // A command cannot tell a key from a message id if the reports do not list it.
+    return 'key' in keys ? messageId === keys.key || keyMatchesText(key, keys.key) : true;
   };
   return runner.blockedKeys().filter((blocked) => isSelected(blocked) && runner[action](blocked.key)).length;
 }

@@ -132,6 +132,19 @@ it('releases and skips blocked keys, and a repeated skip by id leaves the next m
   expect(await status()).toMatchObject([{ waiting: 2, dead: 1 }]);
 });
 
+it('skips a message by its id although the status lists only the first blocked keys', async () => {
+  const { fleet, call, status } = await start({ type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key' });
+  await fleet.scale(1);
+  for (let key = 0; key < 12; key++) await fleet.publish('orders', 'bad', { key: `account-${key}` });
+  const listed = (await status())[0]!.blockedKeys.map(({ messageId }) => messageId);
+  const blocked = fleet.workers[0]!.runtime.subscription('charge', 'orders').blockedKeys();
+  const { messageId } = blocked.find((each) => !listed.includes(each.messageId))!;
+
+  expect(await call((handlers) => handlers.skip('charge', messageId))).toMatchObject({ unblocked: 1 });
+  expect(await call((handlers) => handlers.skip('charge', messageId))).toMatchObject({ unblocked: 0 });
+  expect(await status()).toMatchObject([{ dead: 1 }]);
+});
+
 it('does not count runs or confirm a pause beside a worker without status', async () => {
   const { fleet, call, status } = await start();
   await fleet.scale(3, { handlers: [handlerOf('charge')] });
