@@ -1,7 +1,7 @@
 // Deletes records that no worker will ever finish or purge: those of a removed workflow type, or one whose key is lost.
 import { OptionChecker } from '../../core/base/options.js';
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { limiterKey, sendToLimiter } from '../limits/limit-protocol.js';
 import { heldPermits, permitRunIdOf } from '../records/permits.js';
 import { recordFiltersOf } from '../records/record-kinds.js';
@@ -23,7 +23,10 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
   const records = host.records.quiet;
   if (id !== undefined) {
     const key = { name: workflow, id };
-    await announceEnd(records, key, host.clock.now());
+    const record = await records.runs.getOutline(key);
+    if (record === undefined) return 0;
+    await records.tombstones.add(key);
+    await announceEnd(records, record, host.clock.now());
     return Number(await records.runs.remove(key));
   }
   let count = 0;
@@ -41,10 +44,8 @@ export async function purgeWorkflows(host: ClientHost, workflow: string, id: str
 }
 
 /** If the permits are damaged or cannot be decoded, the next audit of their limiters frees them. */
-async function announceEnd(records: WorkflowRecords, key: WorkflowKey, atMs: number): Promise<void> {
-  const record = await records.runs.getOutline(key);
-  if (record === undefined) return;
-  await records.tombstones.add(key);
+async function announceEnd(records: WorkflowRecords, record: WorkflowRecord, atMs: number): Promise<void> {
+  const key = { name: record.name, id: record.id };
   const command = { kind: 'ending', id: key.id, ticket: permitRunIdOf(record), atMs } as const;
   const events = await records.permits.read(key).catch(ignoreDamagedOrUnreadable);
   for (const { limiter } of heldPermits(events ?? [])) {
