@@ -4,7 +4,7 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 import { recordKeyOf } from './record-kinds.js';
 import type { StoreCalls } from './store-calls.js';
-import { createRecordIfAbsent, endRecord } from './stored-records.js';
+import { createRecordIfAbsent, endRecord, ignoreLostLease } from './stored-records.js';
 
 export class Tombstones {
   readonly #calls: StoreCalls;
@@ -20,7 +20,8 @@ export class Tombstones {
       const { plain, now } = connection;
       await plain.delete(key);
       await createRecordIfAbsent(plain, key, null, now());
-      await endRecord(connection, key);
+      // A simultaneous deletion may take over the record, and ends it too.
+      await endRecord(connection, key).catch(ignoreLostLease);
     });
   }
 

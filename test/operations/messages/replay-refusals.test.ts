@@ -121,6 +121,16 @@ describe('a replay to a trigger', () => {
     expect(await fleet.workflows.describe('pay', 'ann')).toMatchObject({ status: 'completed' });
   });
 
+  it('leaves out a workflow that two callers have deleted at once', async () => {
+    const { fleet, replay, publish } = await shop();
+    await publish(bills, bill('ann'));
+
+    const answers = await fleet.run(Promise.all([1, 2].map(() => fleet.workflows.delete('pay', 'ann'))));
+
+    expect(answers.filter(Boolean)).toHaveLength(1);
+    expect(await replay(STARTS)).toMatchObject({ selected: 0, skipped: 1 });
+  });
+
   it('takes a message that came after the deletion', async () => {
     const { fleet, replay, publish } = await shop();
     await publish(bills, bill('ann'));
