@@ -82,6 +82,40 @@ it('a detached child is a root', async () => {
   expect(ledger).toEqual(['charge', 'ship']);
 });
 
+describe('an order that awaits the result of a detached child', () => {
+  const awaitsParcel =
+    (plan: string): Code =>
+    async (flow) =>
+      (await flow.startChild('parcel', plan, { id: 'p' })).result();
+
+  it('has refunded, so a retry of the parcels leaves that child out', async () => {
+    const { ledger, retryAll } = await withOrder(awaitsParcel('ship'));
+
+    const selection = await retryAll({ name: 'parcel' });
+
+    expect(ledger).toEqual(['charge', 'refund']);
+    expect(selection).toMatchObject({ workflows: [], ...LEFT_OUT_CHILD });
+  });
+
+  it.each(['cancel', 'terminate'] as const)('is left out after the %s of that child', async (stop) => {
+    const { fleet, ledger, after, retryAll } = await withOrder(awaitsParcel('wait'));
+    await after(fleet.workflows[stop]('parcel', 'p'));
+
+    const selection = await retryAll({ name: 'order' });
+
+    expect(ledger).toEqual(['charge', 'refund']);
+    expect(selection).toMatchObject({ workflows: [], leftOutCancelled: [{ id: 'a' }] });
+  });
+
+  it('does not count as stopped if that child has failed by itself', async () => {
+    const { fleet, operations } = await withOrder(awaitsParcel('ship'));
+
+    const selection = await fleet.run(selectWorkflows(operations, 'retry', { name: 'order' }));
+
+    expect(selection.leftOutCancelled).toBeUndefined();
+  });
+});
+
 it.each([
   { stop: 'cancel', plan: 'wait', id: 'p' },
   { stop: 'terminate', plan: 'wait', id: 'p' },

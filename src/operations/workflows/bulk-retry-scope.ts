@@ -6,6 +6,7 @@ import type { ReadMemo } from '../../workflow/client/read-memo.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
+import { awaitResultNameOf } from '../../workflow/replay/child-commands.js';
 import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
 import { findRerunRisks } from '../../workflow/rerun/repeated-work.js';
 import { describeIfRegistered } from './related-runs.js';
@@ -20,7 +21,7 @@ interface FailedChild {
 
 /**
  * A parent has undone its own work or gone on without its failed child, so that child must not run alone. A detached
- * child is a root while its parent's history shows how it was started.
+ * child is a root while its parent's history shows how it was started, unless the parent awaits a result of its type.
  */
 export async function isRoot(operations: WorkflowOperations, record: WorkflowRecord, memo: ReadMemo): Promise<boolean> {
   const { parent } = record;
@@ -28,7 +29,9 @@ export async function isRoot(operations: WorkflowOperations, record: WorkflowRec
   if (!operations.workflowNames.includes(parent.name)) return false;
   const read = async (): Promise<ReadonlySet<string>> => {
     const { journal } = await historyOf(operations, parent);
-    const starts = journal.filter(isCommandEntry).filter(({ awaits }) => awaits === 'start');
+    const commands = journal.filter(isCommandEntry);
+    const awaited = new Set(commands.filter(({ awaits }) => awaits === 'result').map(({ name }) => name));
+    const starts = commands.filter(({ awaits, name }) => awaits === 'start' && !awaited.has(awaitResultNameOf(name)));
     return new Set(starts.map(({ name, child: id = '' }) => workflowKeyString({ name, id })));
   };
   const detached = await memo.once('detached children', parent, read).catch(ignoreOutOfReach);
@@ -43,16 +46,27 @@ export async function wasStopped(operations: WorkflowOperations, record: Workflo
   if (record.status !== 'failed' && record.status !== 'stuck') return false;
   if (record.error?.code === 'WORKFLOW_SCOPE_CANCELLED') return true;
   const history = await historyOf(operations, record);
-  if (await hasCancellation(operations, record, history)) return true;
+  if (failedOnStoppedResult(history) || (await hasCancellation(operations, record, history))) return true;
   for (const { key, error } of childrenThatFailedFirst(history)) {
     const child = await describeIfRegistered(operations, key).catch(ignoreOutOfReach);
     const isStopped =
-      child !== undefined && isChildOf(child, record)
-        ? await wasChildStopped(operations, child)
-        : error.code === 'WORKFLOW_CANCELLED' || error.code === 'WORKFLOW_TERMINATED';
+      child !== undefined && isChildOf(child, record) ? await wasChildStopped(operations, child) : isStopError(error);
     if (isStopped) return true;
   }
   return false;
+}
+
+/** Whether a parent has recorded that its child was cancelled or terminated. */
+export function isStopError({ code }: JournalError): boolean {
+  return code === 'WORKFLOW_CANCELLED' || code === 'WORKFLOW_TERMINATED';
+}
+
+/** A retry does not restart a workflow whose result it only awaits, so it would fail in the same way. */
+function failedOnStoppedResult(history: WorkflowHistory): boolean {
+  const { journal } = history;
+  const entry = journal[findFailurePoint(history, undefined).index];
+  if (entry?.kind !== 'failed' || !isStopError(entry.error)) return false;
+  return journal.filter(isCommandEntry)[entry.at]?.awaits === 'result';
 }
 
 async function wasChildStopped(operations: WorkflowOperations, child: WorkflowRecord): Promise<boolean> {

@@ -100,6 +100,11 @@ export function checkWorkflowHandleArguments(workflow: unknown, id: unknown): vo
   check.throwIfAny();
 }
 
+/** The name under which a history has the wait for a result. It does not have the id of the awaited workflow. */
+export function awaitResultNameOf(workflow: string): string {
+  return `result of ${workflow}`;
+}
+
 export function buildAwaitResultCommand(
   { record }: CallingWorkflow,
   workflow: unknown,
