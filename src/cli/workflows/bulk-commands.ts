@@ -126,8 +126,9 @@ function* notesOn({ workflows, leftOutCancelled = [], leftOut = [] }: WorkflowSe
       if (warning !== undefined) yield `${id}: ${warning}`;
     }
   }
-  for (const { id } of leftOutCancelled)
+  for (const { id } of leftOutCancelled) {
     yield `Left out ${id}: it was cancelled, or failed because somebody stopped a part of it. Only --id selects it.`;
+  }
   for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_OBSTACLE[reason]}`;
   const restart = describeRestart(workflows.map(({ compensated }) => compensated));
   if (restart !== undefined) yield restart;

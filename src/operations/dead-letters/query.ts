@@ -84,8 +84,9 @@ function checkPurgeFilterHasValue(query: PurgeOptions, check: OptionChecker): vo
   const hasValue = (name: keyof DeadLetterQuery): boolean =>
     name === 'handler' ? query.handler !== undefined : (query[name] ?? undefined) !== undefined;
   if (query.all === true || named.some(hasValue)) return;
-  if (named.length === 0)
+  if (named.length === 0) {
     return check.problem('nothing is selected; pass "ids" or a filter, or "all" to purge every letter');
+  }
   const names = named.map((name) => `"${name}"`).join(', ');
   check.problem(`no filter has a value (${names}); set one, or pass "all" to purge every letter`);
 }

@@ -135,16 +135,8 @@ export async function selectWorkflows(
   if (action !== 'retry') return { workflows: selected, hasMore, ...(leftOut.length > 0 && { leftOut }) };
   const maxRecords = MAX_RECORDS_IN_FORK_SEARCH[filter.id === undefined ? 'byFilter' : 'byId'];
   const { forks, isComplete } = await findForks(operations, selected, maxRecords);
-  const workflows: SelectedWorkflow[] = [];
-  const refused: BulkResult['skipped'][number][] = [];
-  for (const workflow of selected) {
-    const { name, id } = workflow;
-    try {
-      workflows.push(await withRepeats(operations, { ...workflow, ...filter.choice }, forks, memo));
-    } catch (error) {
-      refused.push({ name, id, reason: redactText(skipReasonOf(workflow, error), operations.redactRuleFor(name)) });
-    }
-  }
+  const retries = selected.map((workflow) => ({ ...workflow, ...filter.choice }));
+  const { workflows, refused } = await previewRetries(operations, retries, forks, memo);
   return {
     workflows,
     hasMore,
@@ -153,6 +145,26 @@ export async function selectWorkflows(
     ...(cancelled.length > 0 && { leftOutCancelled: cancelled }),
     ...(leftOut.length > 0 && { leftOut }),
   };
+}
+
+/** Adds the warnings of each retry, and sets aside the workflows whose retry is refused. */
+async function previewRetries(
+  operations: WorkflowOperations,
+  selected: readonly SelectedWorkflow[],
+  forks: ForkSearch['forks'],
+  memo: ReadMemo,
+): Promise<{ readonly workflows: readonly SelectedWorkflow[]; readonly refused: BulkResult['skipped'] }> {
+  const workflows: SelectedWorkflow[] = [];
+  const refused: BulkResult['skipped'][number][] = [];
+  for (const workflow of selected) {
+    const { name, id } = workflow;
+    try {
+      workflows.push(await withRepeats(operations, workflow, forks, memo));
+    } catch (error) {
+      refused.push({ name, id, reason: redactText(skipReasonOf(workflow, error), operations.redactRuleFor(name)) });
+    }
+  }
+  return { workflows, refused };
 }
 
 /** Returns the candidates with the oldest requests, in the order of the search. One more than the limit may remain. */

@@ -54,8 +54,9 @@ export class StepRunTracker {
     if (answer.writeVersion === write.expectedVersion) return answer;
     this.journalEntryCount += write.entries.length;
     if (record !== undefined) {
-      for (const { at } of ends)
+      for (const { at } of ends) {
         this.#completedStepKeys.add(idempotencyKeyOf({ record, idSeed: record.seed, hasSendableKeys: true }, at));
+      }
     }
     return answer;
   }

@@ -97,6 +97,11 @@ export class SnapshotCache implements SnapshotReader {
     return this.#maxInboxBytes === undefined || isInternalRecord(key) ? {} : { maxInboxBytes: this.#maxInboxBytes };
   }
 
+  /** Without limits, the read leaves out the journal. */
+  #withInboxLimit(key: WorkflowKey, limits: ReadLimits = { maxJournalBytes: 0 }): ReadLimits {
+    return { ...limits, ...this.#inboxLimitOf(key) };
+  }
+
   #cachedParts(key: WorkflowKey): AcquireRequest['omits'] {
     if (this.#isIgnoredByStore) return undefined;
     const text = workflowKeyString(key);
@@ -117,7 +122,7 @@ export class SnapshotCache implements SnapshotReader {
     const text = workflowKeyString(key);
     let journal = this.#journals.get(text) ?? EMPTY;
     let inbox = this.#inboxes.get(text) ?? EMPTY;
-    const wanted = { ...(limits ?? { maxJournalBytes: 0 }), ...this.#inboxLimitOf(key) };
+    const wanted = this.#withInboxLimit(key, limits);
     for (;;) {
       const since = { journalSeq: limits ? lastSeqOf(journal) : AFTER_EVERY_ROW, inboxSeq: lastSeqOf(inbox) };
       const answer = await this.#store.read(key, { ...wanted, since });

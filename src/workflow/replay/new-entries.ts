@@ -18,9 +18,15 @@ export function annotate(execution: Execution, given: JournalEntry): JournalEntr
   const command = execution.commands[entry.at];
   if (entry.kind === 'failed' && isForeignCancellation(command, entry)) return { ...entry, isForeign: true };
   if (entry.kind === 'completed' && looksLikeTimeout(command, entry)) return { ...entry, parsed: { value: null } };
-  const isTimer = command?.kind === 'sleep' || (entry.kind === 'completed' && entry.timedOut === true);
-  const hasLost = isTimer && command !== undefined && execution.promises.hasLostRace(command.promise);
-  return hasLost || command?.stopReason !== undefined ? { ...entry, isStopped: true } : entry;
+  return wasStopped(execution, command, entry) ? { ...entry, isStopped: true } : entry;
+}
+
+/** Whether the command was stopped, or is a timer that has lost a race. */
+function wasStopped(execution: Execution, command: Command | undefined, entry: JournalEntry): boolean {
+  if (command === undefined) return false;
+  const isTimer = command.kind === 'sleep' || (entry.kind === 'completed' && entry.timedOut === true);
+  const hasLost = isTimer && execution.promises.hasLostRace(command.promise);
+  return hasLost || command.stopReason !== undefined;
 }
 
 /** Returns the entry for a finished attempt. A result that cannot be stored blocks the workflow instead. */

@@ -24,7 +24,7 @@ function isPlainData(stored: unknown): stored is Readonly<Record<string, unknown
 export function groupAddedFields(fields: readonly AddedField[]): ReadonlyMap<string, readonly AddedField[]> {
   const groups = new Map<string, AddedField[]>();
   for (const field of fields) {
-    const name = field.path.filter((part) => !/^\d+$/.test(String(part))).join('.');
+    const name = field.path.filter((part) => !/^\d+$/.test(part)).join('.');
     const group = groups.get(name) ?? [];
     group.push(field);
     groups.set(name, group);

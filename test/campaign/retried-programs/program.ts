@@ -108,6 +108,13 @@ class Generator {
         return this.#plain(kind);
       case 'signal':
         return this.#plain(isInChild ? 'sleep' : kind);
+      default:
+        return this.#compound(kind, depth, isInChild);
+    }
+  }
+
+  #compound(kind: (typeof BLOCKS)[number], depth: number, isInChild: boolean): Statement {
+    switch (kind) {
       case 'map': {
         const itemKind = this.#pick(['pay', 'work'] as const);
         return { kind, name: this.#name(kind), items: Array.from({ length: 4 }, () => this.#step(itemKind)) };

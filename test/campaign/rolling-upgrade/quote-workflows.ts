@@ -47,7 +47,8 @@ export function defineQuotes({ api, workflows, hasLatePatch }: QuoteDependencies
       if (isUnfinished && (isMeasured || record.error?.name === 'WorkflowPaused')) {
         // This program also runs on releases without `unpause`.
         const client = await workflows;
-        await (client.unpause ?? client.resume).call(client, 'quote', run.id);
+        const method = Reflect.has(client, 'unpause') ? 'unpause' : 'resume';
+        await client[method]('quote', run.id);
       }
       return isMeasured ? api.success() : api.defer(500);
     },

@@ -210,8 +210,9 @@ export class Office implements WorkerPlace {
       topic !== undefined && isThere(topic) ? await readTopic(this.broker, this.clock, topic, 'end') : [];
     const letterTopics = this.#story.names.map((name) => `${eventTopicName(name)}-${EVENT_SUBSCRIPTION}-DLQ`);
     const letters = [];
-    for (const name of letterTopics.filter(isThere))
+    for (const name of letterTopics.filter(isThere)) {
       letters.push(await readTopic(this.broker, this.clock, name, 'end'));
+    }
     return {
       workflows: workflows.filter((each) => each !== undefined),
       effects: this.#ledger.effects,

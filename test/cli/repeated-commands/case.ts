@@ -17,7 +17,7 @@ export interface RepeatCase {
   readonly command: string;
   /** Tells the cases of one command apart. */
   readonly variant?: string;
-  prepare(shop: Shop): Promise<Prepared>;
+  readonly prepare: (shop: Shop) => Promise<Prepared>;
   /** The whole ledger after both commands. */
   readonly effects: readonly string[];
 }

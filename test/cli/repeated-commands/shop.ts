@@ -79,11 +79,13 @@ function defineOrder(ledger: Ledger, tokens: string[]) {
       const call = (service: string) => () => (ledger.call(service) ? null : poison('down'));
       await flow.step('charge', call('charge'), { compensate: call('refund') });
       if (plan === 'loan') {
-        await flow.sleep('loan', days(1)).finally(async () => {
+        try {
+          await flow.sleep('loan', days(1));
+        } finally {
           await flow.step('recall', call('recall'));
           await flow.signal('returned');
           await flow.step('deposit', call('deposit'));
-        });
+        }
       }
       if (plan === 'approval') {
         const { token, result } = await flow.callback('approval', { payload: z.null(), timeoutMs: days(1) });

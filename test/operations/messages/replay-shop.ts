@@ -62,7 +62,7 @@ export async function shop(setup: Setup = {}) {
     run: async () => undefined,
   });
   const outbox = hasOutbox ? { outbox: memoryOutbox() } : {};
-  const workflows = { ...running(pay, audit).workflows!, retentionMs: setup.retentionMs };
+  const workflows = { ...running(pay, audit).workflows, retentionMs: setup.retentionMs };
   const kit = await messagesOf({ handlers: [pricing], workflows, ...outbox }, setup.store);
   async function publish<T>(to: Parameters<typeof kit.fleet.publish<T>>[0], ...payloads: T[]) {
     for (const payload of payloads) await kit.fleet.publish(to, payload, { key: 'k' });

@@ -262,7 +262,9 @@ describe('changed values', () => {
 
   test('renaming an optional input field that runs have received fails', async () => {
     const input = Stay.omit({ voucher: true }).extend({ coupon: z.string().optional() });
-    expect(await verdictOf(await busyHotel(), hotel({ options: { input } }))).toMatchObject(fails(/input field "voucher"/));
+    expect(await verdictOf(await busyHotel(), hotel({ options: { input } }))).toMatchObject(
+      fails(/input field "voucher"/),
+    );
   });
 
   test('a changed value that names a later signal causes a warning', async () => {

@@ -68,8 +68,9 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
           'main',
           'A',
         );
-        if (releasedRetries === 0)
+        if (releasedRetries === 0) {
           await expect(handle.retry({ keepFinished: true }).then(() => handle.result())).rejects.toThrow('down');
+        }
         await handle.retry({ keepFinished: true });
 
         const { recorded, values, approval } = (await handle.result()) as Record<string, unknown>;

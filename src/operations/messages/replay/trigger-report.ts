@@ -70,10 +70,7 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
   const cancels = dryRun === true ? 'Would cancel' : 'Cancelled';
   const replaces = dryRun === true ? 'Would replace' : 'Replaced';
   const keeps = dryRun === true ? 'Would keep' : 'Kept';
-  const remedy =
-    replace === true
-      ? 'A cancelled run must end before it is replaced, so check for paused, blocked and stuck runs.'
-      : 'With "newest" and "replace" (--newest --replace), a replay cancels and replaces those that have another input.';
+  const remedy = remedyForUnfinishedRuns(replace);
   return [
     cancelledCount > 0 && `${cancels} ${runs(cancelledCount, 'unfinished run')}, with compensations.`,
     replaced > 0 &&
@@ -91,6 +88,12 @@ function describeStarts(replay: TriggerReplay, { dryRun, again, newest, replace 
       ignored > 0 &&
       'If a workflow id has several starts, the oldest input counts. Use "newest" (--newest) to keep only the newest.',
   ].filter((note) => note !== false);
+}
+
+function remedyForUnfinishedRuns(replace: ReplayOptions['replace']): string {
+  return replace === true
+    ? 'A cancelled run must end before it is replaced, so check for paused, blocked and stuck runs.'
+    : 'With "newest" and "replace" (--newest --replace), a replay cancels and replaces those that have another input.';
 }
 
 function describeSignals({ tally, trigger }: TriggerReplay, senders: readonly Trigger[]): string[] {

@@ -54,6 +54,7 @@ export function effectOf(
   environment: TimeAndRandom,
 ): InboxEffect | undefined | Promise<InboxEffect | undefined> {
   if (staysInInbox(item)) return undefined;
+  if (needsNoEntry(item)) return {};
   const { nowMs: atMs } = environment;
   switch (item.kind) {
     case 'signal':
@@ -74,13 +75,13 @@ export function effectOf(
       return effectOfStarts(item.startIds, execution, atMs);
     case 'barrier':
       return effectOfBarrier(item.callbackKey, execution);
-    case 'pause':
-    case 'unpause':
-    case 'retry-now':
-    case 'left-children':
-    case 'misaddressed':
-      return {};
   }
+}
+
+const KINDS_WITHOUT_ENTRY = ['pause', 'unpause', 'retry-now', 'left-children', 'misaddressed'] as const;
+
+function needsNoEntry(item: InboxItem): item is Extract<InboxItem, { kind: (typeof KINDS_WITHOUT_ENTRY)[number] }> {
+  return KINDS_WITHOUT_ENTRY.some((kind) => kind === item.kind);
 }
 
 function staysInInbox(
@@ -260,13 +261,22 @@ function isValueRejection({ isReply, error }: ChildResult): boolean {
   return isReply === true && (error?.code === 'WORKFLOW_VALUE_INVALID' || error?.code === 'PUBLISH_REFUSED');
 }
 
+/** The result of a child's start names its run, if the journal's format allows that. */
+function startResultOf(
+  execution: Execution,
+  id: string,
+  startId: string | undefined,
+): string | { readonly id: string; readonly startId: string } {
+  return startId !== undefined && execution.has('addressesRuns') ? { id, startId } : id;
+}
+
 function toChildResultEntry(execution: Execution, end: ChildResult, atMs: number): JournalEntry | undefined {
   const command = execution.commands[end.at];
   if (!isChild(command) || command.state !== 'open') return undefined;
   const { id, awaits } = command.child;
   // The end of a detached child may overtake the confirmation of its start.
   if (awaits === 'start' && end.isReply !== true) return undefined;
-  const started = end.startId !== undefined && execution.has('addressesRuns') ? { id, startId: end.startId } : id;
+  const started = startResultOf(execution, id, end.startId);
   const { at, error, lostGetters, value = awaits === 'start' ? started : undefined } = end;
   // A wait for the result of another workflow is not responsible for its work.
   const { hasCompensations, unknownEffect }: LeftWork = awaits === undefined ? end : {};

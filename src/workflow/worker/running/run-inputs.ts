@@ -148,8 +148,7 @@ export class RunInputs {
   }
 
   async #applyEvent(applied: AppliedItem): Promise<void> {
-    const { item, seq, entry, expiredStep, commandsToResend = [], isKeptForNextRun } = applied;
-    const { writer } = this.#leased;
+    const { item, entry, expiredStep, commandsToResend = [] } = applied;
     if (applied.rejection !== undefined) await this.#storeRejection(applied.rejection);
     if (item.kind === 'barrier' && item.callbackKey !== undefined) {
       await this.#answerCallbacks(item.callbackKey);
@@ -157,8 +156,7 @@ export class RunInputs {
       if (this.#execution.problem !== undefined) return;
     }
     this.#logEventProblems(applied);
-    if (isKeptForNextRun !== true) writer.pending.consumedInboxSeqs.push(seq);
-    for (const later of applied.laterSeqs ?? []) writer.pending.consumedInboxSeqs.push(later);
+    this.#consumeFromInbox(applied);
     if (item.kind === 'barrier') this.#timers.barrier.onBarrierReceived(item.sentMs, item.deadlinesMs);
     if (item.kind === 'retry-now') this.#endBackoffs();
     if (item.kind === 'step-done' && expiredStep?.step.remote !== undefined) {
@@ -166,6 +164,12 @@ export class RunInputs {
     }
     for (const child of commandsToResend) await this.#starter.startChild(child);
     if (entry !== undefined) await this.#recorder.record(entry);
+  }
+
+  #consumeFromInbox({ seq, laterSeqs = [], isKeptForNextRun }: AppliedItem): void {
+    const { consumedInboxSeqs } = this.#leased.writer.pending;
+    if (isKeptForNextRun !== true) consumedInboxSeqs.push(seq);
+    for (const later of laterSeqs) consumedInboxSeqs.push(later);
   }
 
   #checkUnusedResult(end: ChildResult): void {

@@ -190,8 +190,9 @@ export const givingUp: Drill = {
     await cancel('deposit-twice');
     await site.expectEffects(each(['deposit-once', 'deposit-twice'], ['reserve', 'recall']));
     await cancel('deposit-twice');
-    for (const id of ['deposit-once', 'deposit-twice'])
+    for (const id of ['deposit-once', 'deposit-twice']) {
       await site.run(`pulsework workflows signal layaway ${id} returned`);
+    }
     await site.expectEffects({
       ...each(['retrying-1', 'paused-1'], ['reserve', 'release']),
       ...each(['deposit-once', 'deposit-twice'], ['reserve', 'recall', 'refund', 'release']),

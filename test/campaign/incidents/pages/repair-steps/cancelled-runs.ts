@@ -118,8 +118,9 @@ export const lingeringRuns: Drill = {
     repairBank();
     repairCourier();
     await site.deploy(section.says('behind a patch') ? 'patched-throw' : 'plain-throw');
-    if (section.says('| Cancel it with `--force`'))
+    if (section.says('| Cancel it with `--force`')) {
       await site.run('pulsework workflows cancel checkout swallowed --force --yes');
+    }
     await site.run('pulsework workflows unpause checkout paused');
     await site.paste(resume, { names: { 'A-1': 'stuck' } });
     await expectAtEnd(site, 'checkout', {
