@@ -144,7 +144,7 @@ test('a bulk retry selects a failed detached child, which the retry of its paren
   expect(await selectedIds()).toEqual(first);
 });
 
-test('a bulk retry selects the failed children of a run that continued as new', async (context) => {
+test('a bulk retry lists and leaves out the failed children of a run that continued as new', async (context) => {
   const base = { version: 1, input: z.string() };
   const mail = defineWorkflow({ ...base, name: 'mail', run: (flow) => flow.step('send', () => poison('down')) });
   const digest = defineWorkflow({
@@ -157,7 +157,13 @@ test('a bulk retry selects the failed children of a run that continued as new', 
     },
   });
   const shop = await openShop(context, { definitions: [mail, digest] });
-  const selectedIds = async () => (await select(shop, 'action=retry')).workflows.map(({ id }) => id).sort();
+  const selectedIds = async () => {
+    const { workflows, leftOut = [] } = await select(shop, 'action=retry');
+    return {
+      selected: workflows.map(({ id }) => id),
+      leftOut: leftOut.map(({ id, reason }) => `${reason} ${id}`).sort(),
+    };
+  };
   const parent = await shop.workflows.start(digest, { id: 'parent', input: 'monday' });
   await shop.reaches('mail', 'monday', 'failed');
   await shop.reaches('digest', 'parent', 'failed');
@@ -168,7 +174,8 @@ test('a bulk retry selects the failed children of a run that continued as new', 
 
   expect(await shop.workflows.describe('mail', 'monday')).toMatchObject({ run: 1 });
   expect(await shop.workflows.describe('mail', 'tuesday')).toMatchObject({ run: 2 });
-  expect(first).toEqual(['monday', 'parent']);
+  // The parent's history no longer shows that "monday" was detached.
+  expect(first).toEqual({ selected: ['parent'], leftOut: ['child monday', 'child tuesday'] });
   expect(await selectedIds()).toEqual(first);
 });
 

@@ -137,7 +137,11 @@ describe('the retry of a parent', () => {
       await flow.step('notify', () => poison('bug'));
     },
   });
-  const month = define('month', (flow) => flow.child('payout', flow.id === 'invalid' ? 1 : null, { id: 'P' }));
+  const month = define('month', (flow) => {
+    if (flow.id !== 'invalid') return flow.child('payout', null, { id: 'P' });
+    // Without the catch, an invalid input blocks the run.
+    return flow.child('payout', 1, { id: 'P' }).catch(() => Promise.reject(flow.failure('invalid payout')));
+  });
   const year = define('year', (flow) => flow.child(month, null, { id: 'M' }));
   const start = () => startFleet(running(payout, month, year), { workers: 1 });
   const PAYOUT = expect.stringMatching(/child .*payout.*P/);

@@ -149,10 +149,11 @@ it('a bulk retry reports a child whose failure its parent handled', async () => 
     await flow.step('ship', () => poison('closed'));
   });
   const operations = new WorkflowOperations(fleet.worker(1).runtime);
-  const { workflows } = await fleet.run(selectWorkflows(operations, 'retry', {}));
+  const { workflows, leftOut } = await fleet.run(selectWorkflows(operations, 'retry', {}));
 
+  expect(leftOut).toEqual([{ name: 'job', id: 'b', reason: 'child' }]);
   expect(await fleet.run(performBulkAction(operations, 'retry', workflows))).toMatchObject({
     completed: 1,
-    skipped: [{ id: 'b' }],
+    skipped: [],
   });
 });
