@@ -618,7 +618,7 @@ describe('cleanup', () => {
     expect([await outcomeOf(fleet), cloud.servers]).toEqual(expected);
   });
 
-  it('a cleanup scope publishes, waits and finishes through a second cancellation and a crash', async () => {
+  it('a cleanup scope publishes, waits and finishes through a forced cancellation and a crash', async () => {
     let closed = 0;
     const show = order(async (flow) => {
       async function signOff() {
@@ -634,9 +634,9 @@ describe('cleanup', () => {
     });
     const fleet = await startFleet(running(show));
     await start(fleet);
-    for (let count = 0; count < 2; count++) {
+    for (const force of [false, true]) {
       await fleet.advanceBy(seconds(10));
-      await fleet.workflows.cancel('order', 'A-1');
+      await fleet.workflows.cancel('order', 'A-1', { force });
     }
     await crashAll(fleet);
     await fleet.advanceBy(minutes(3));

@@ -235,7 +235,7 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
     expect(await book('compensation', 'termination')).toMatchObject({ status: 'terminated', worked: [untilAbort] });
   });
 
-  it.each([1, 12])('cleans up each branch once after two cancellations at second %i', async (second) => {
+  it.each([1, 12])('cleans up each branch once after a cancellation and a forced one at second %i', async (second) => {
     const deleted: string[] = [];
     const fleet = await startJob((flow, process) => {
       async function render(server: string, ms: number) {
@@ -254,7 +254,7 @@ describe.each(['heeds', 'ignores'] as const)('work that %s its signal', (manner)
     });
     await fleet.advanceBy(seconds(second - 1));
     await fleet.workflows.cancel('job', 'a');
-    await fleet.workflows.cancel('job', 'a');
+    await fleet.workflows.cancel('job', 'a', { force: true });
     await fleet.advanceBy(minutes(2));
 
     expect([(await stateOf(fleet))?.status, deleted]).toEqual(['cancelled', ['fast', 'slow']]);
@@ -298,9 +298,10 @@ describe('clean up after a cancellation', () => {
   });
 
   it.each([
-    ['second cancellation', 0],
-    ['timeout', 2],
-  ])('ends a loop that swallowed a cancellation at a %s', async (stop, expected) => {
+    { stop: 'a forced cancellation', repeat: { force: true }, expected: 0 },
+    { stop: 'its timeout', repeat: undefined, expected: 2 },
+    { stop: 'its timeout, although the cancellation is repeated', repeat: { force: false }, expected: 2 },
+  ])('ends a loop that swallowed a cancellation at $stop', async ({ repeat, expected }) => {
     let refunds = 0;
     let charges = 0;
     const fleet = await startJob(
@@ -313,7 +314,7 @@ describe('clean up after a cancellation', () => {
     );
     await fleet.workflows.cancel('job', 'a');
     await fleet.advanceBy(seconds(1));
-    if (stop !== 'timeout') await fleet.workflows.cancel('job', 'a');
+    if (repeat !== undefined) await fleet.workflows.cancel('job', 'a', repeat);
     await fleet.advanceBy(days(4));
 
     expect([(await stateOf(fleet))?.status, refunds, charges]).toEqual(['cancelled', 1, expected]);
