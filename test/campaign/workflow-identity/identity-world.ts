@@ -53,8 +53,9 @@ export class IdentityWorld {
     );
   }
 
-  async close(): Promise<void> {
-    await Promise.all([this.#runtime.close(), this.clock.advanceBy(0)]);
+  /** A program that has thrown may leave a compensation running, which needs time to end. */
+  close(): Promise<void> {
+    return this.settled(this.#runtime.close());
   }
 
   /** Advances the clock only as far as `work` needs it to. */

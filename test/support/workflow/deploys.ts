@@ -46,7 +46,10 @@ export class Deployed {
   }
 
   async retry(options?: Parameters<ExtendedHandle['retry']>[0]): Promise<void> {
-    await Promise.all([this.handle.retry(options), this.#fleet.advanceBy(500)]);
+    const retrying = this.handle.retry(options);
+    // After a refusal, the clock must have stopped before the test advances it again.
+    await Promise.all([retrying.catch(() => undefined), this.#fleet.advanceBy(500)]);
+    await retrying;
   }
 
   /** Returns the result after `ms`, or else the status and the error. */

@@ -267,8 +267,8 @@ it('a signal that was sent to an unused id applies to a fork with that id, but a
   await run.test.cancel('main', 'B');
   await run.test.workflows.terminate('main', 'A');
   await run.test.fork('main', 'A', { id: 'B' });
-  await run.test.signal('main', 'B', 'go', 'late');
 
+  await expect(run.test.signal('main', 'B', 'go', 'late')).rejects.toThrow('has ended');
   expect(await run.test.result('main', 'B')).toBe('early');
 });
 

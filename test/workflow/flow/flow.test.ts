@@ -154,7 +154,8 @@ describe.each<[string, (flow: ExtendedFlow) => Promise<unknown>]>([
     await test.start(Job, START);
     await test.signal(Job, '1', 'a');
     await test.advanceBy(seconds(150));
-    await test.signal(Job, '1', 'b');
+    // The sleep needs no signal, so its run has ended by now.
+    await test.signal(Job, '1', 'b', undefined, { requireRunning: false });
 
     expect(await test.result(Job, '1')).toBe(seconds(150));
   });

@@ -195,7 +195,7 @@ it.each([
     await using test = await testWorkflow(Question);
     for (const id of ['here', 'crashed']) await test.start(Question, { id, input: null });
     await test.advanceBy(signalAfterMs);
-    for (const id of ['here', 'crashed']) await test.signal(Question, id, 'answer', 'yes');
+    for (const id of ['here', 'crashed']) await test.signal(Question, id, 'answer', 'yes', { requireRunning: false });
     test.kill();
     await test.restart();
 

@@ -69,8 +69,10 @@ describe.each([
       );
       if (code === undefined) model.apply(call, value);
       const updateCode = model.current === undefined ? 'ILLEGAL_STATE' : undefined;
-      if (call !== 'update') expect(code).toBeUndefined();
-      else expect(code).toBe(isStoreDown ? 'STORE_FAILED' : updateCode);
+      // A stopped run accepts signals until it has ended, and so does the event topic.
+      const mayBeLate = call === 'signal' && model.current === undefined && !isStoreDown;
+      if (call === 'update') expect(code).toBe(isStoreDown ? 'STORE_FAILED' : updateCode);
+      else expect(mayBeLate ? [undefined, 'ILLEGAL_STATE'] : [undefined]).toContain(code);
       await fleet.advanceBy(Math.floor(random() * 400));
     }
 

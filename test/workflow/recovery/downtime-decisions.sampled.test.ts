@@ -61,7 +61,7 @@ async function runPrograms(downtime: keyof typeof DOWNTIMES) {
     if (kind === 'start') return api.start(workflow, { id, input: { waits } });
     if (kind === 'replace') return api.start(workflow, { id, input: { waits: [] }, ifRunning: 'replace' });
     if (kind === 'cancel') return api.cancel(workflow, id);
-    if (kind === 'signal') return api.signal(workflow, id, name, true);
+    if (kind === 'signal') return api.signal(workflow, id, name, true, { requireRunning: false });
     return fleet.publish(calls, { kind, id, name }, { key: id });
   }
 
