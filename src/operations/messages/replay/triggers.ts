@@ -3,9 +3,10 @@ import { PulseworkError } from '../../../core/base/errors.js';
 import type { ReceivedMessage } from '../../../core/message/message.js';
 import type { WorkflowRecord, WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
+import { DEFAULT_WORKFLOWS_OPTIONS } from '../../../workflow/base/workflows-options.js';
 import type { RuntimeClientRegistration } from '../../../workflow/client/workflow-client.js';
 import type { DeclaredWorkflow } from '../../../workflow/define/runnable-workflow.js';
-import type { EventMessage, StartEvent } from '../../../workflow/events/event-message.js';
+import { eventTopicName, type EventMessage, type StartEvent } from '../../../workflow/events/event-message.js';
 import type { ValidationDependencies } from '../../../workflow/intake/event-validation.js';
 import {
   eventsByVersion,
@@ -19,6 +20,7 @@ import { handlerLabelOf } from '../../handler-labels.js';
 import { openStoredWorkflows, type StoredWorkflows } from '../../rehearse/base/stored-workflows.js';
 import { WorkflowHandlers } from '../../workflow-handlers.js';
 import type { Inspection } from '../inspection.js';
+import type { WorkflowIntake } from './forgotten-work.js';
 import { MessageDecoder } from './message-decoder.js';
 
 /** Resolves to undefined if the store has no tables yet. */
@@ -76,6 +78,8 @@ export class Trigger {
 
 export class ApplicationTriggers {
   readonly all: readonly Trigger[];
+  /** By handler name. It has the triggers and the handlers of the workflow topics. */
+  readonly intakes: Map<string, WorkflowIntake> = new Map();
   #opening: Promise<StoredWorkflows | undefined> | undefined;
 
   /** @param running the workflows of this process, for a config that was taken from a running worker */
@@ -91,15 +95,35 @@ export class ApplicationTriggers {
     const names = new Set([...newestFirst.map(({ name }) => name), ...running.flatMap(({ host }) => host.names)]);
     this.all = [...names].flatMap((name) => {
       const host = registrationOf(name, running)?.host;
-      return triggerSubscriptionsOf(host?.versions(name) ?? newestFirst.filter((each) => each.name === name))
+      const openStore = host ? async () => host : openConfigured;
+      const triggers = triggerSubscriptionsOf(host?.versions(name) ?? newestFirst.filter((each) => each.name === name))
         .filter((subscription) => inspection.start.plans.some((plan) => plan.name === subscription.name))
-        .map((subscription) => new Trigger(name, subscription, inspection, host ? async () => host : openConfigured));
+        .map((subscription) => new Trigger(name, subscription, inspection, openStore));
+      const worker = host ?? running.find((each) => each.host.names.includes(name))?.host;
+      const retentionMs = (worker ?? config.workflows)?.retentionMs ?? DEFAULT_WORKFLOWS_OPTIONS.retentionMs;
+      const addIntake = (plan: HandlerPlan, eventsOf: WorkflowIntake['eventsOf']): void => {
+        const deletedMsOf = async (id: string): Promise<number | undefined> =>
+          (worker ?? (await openConfigured()))?.records.tombstones.deletedMsOf({ name, id });
+        this.intakes.set(plan.name, { retentionMs, eventsOf, deletedMsOf });
+      };
+      for (const trigger of triggers) addIntake(trigger.plan, (message) => trigger.eventsOf(message));
+      const eventPlan = inspection.start.plans.find((plan) => plan.name === eventTopicName(name));
+      if (eventPlan !== undefined) addIntake(eventPlan, createEventReader(eventPlan, inspection));
+      return triggers;
     });
   }
 
   async close(): Promise<void> {
     await (await this.#opening?.catch(() => undefined))?.close();
   }
+}
+
+function createEventReader(plan: HandlerPlan, inspection: Inspection): WorkflowIntake['eventsOf'] {
+  const decoder = new MessageDecoder(plan, inspection);
+  return async (message) => {
+    const { delivery } = await decoder.decode(message);
+    return delivery && [delivery.payload as EventMessage];
+  };
 }
 
 /** A client may have only a contract, which lacks the triggers. */
