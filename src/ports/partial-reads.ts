@@ -1,4 +1,4 @@
-// The rules for reading a part of an inbox or of a stream, shared by all stores.
+// The rules for reading a part of an inbox, of a stream or of the expired signals, shared by all stores.
 import type { ReadLimits, StoredStreamBatch, WorkflowSnapshot } from './workflow-store.js';
 
 export type ReadStart = NonNullable<ReadLimits['since']>;
@@ -31,4 +31,18 @@ export function readStreamPage(
     page.push(batch);
   }
   return page;
+}
+
+/** Applies the `maxBytes` of `listExpiredSignals`. */
+export function takeUpToBytes<Item>(
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+  maxBytes: number = Infinity,
+): readonly Item[] {
+  let bytes = 0;
+  for (const [index, item] of items.entries()) {
+    bytes += bytesOf(item);
+    if (bytes >= maxBytes) return items.slice(0, index + 1);
+  }
+  return items;
 }

@@ -2,8 +2,8 @@
 import type { ExpiredSignal } from '../../ports/workflow-store.js';
 import type { StoreCalls } from './store-calls.js';
 
-/** A page includes the payloads. */
-const PAGE_SIZE = 100;
+const MAX_PAGE_SIGNALS = 100;
+const MAX_PAGE_BYTES = 2 ** 20;
 
 export class BufferedSignals {
   readonly #calls: StoreCalls;
@@ -14,14 +14,15 @@ export class BufferedSignals {
 
   /** Yields the signals of all services that share the store. Their payloads are not decoded. */
   async *expiredPages(nowMs: number): AsyncGenerator<readonly ExpiredSignal[]> {
-    let afterSeq: number | undefined = 0;
-    while (afterSeq !== undefined) {
-      const request = { nowMs, afterSeq, limit: PAGE_SIZE };
+    for (let afterSeq = 0; ;) {
+      const request = { nowMs, afterSeq, limit: MAX_PAGE_SIGNALS, maxBytes: MAX_PAGE_BYTES };
       const page: readonly ExpiredSignal[] = await this.#calls.read('listing expired signals', ({ plain }) =>
         plain.listExpiredSignals(request),
       );
+      const last = page.at(-1);
+      if (last === undefined) return;
       yield page;
-      afterSeq = page[PAGE_SIZE - 1]?.event.seq;
+      afterSeq = last.event.seq;
     }
   }
 

@@ -27,7 +27,6 @@ export async function settleExpiredEvents(
   deps: ExpiryDependencies,
 ): Promise<void> {
   for await (const page of bufferedSignals.expiredPages(nowMs)) {
-    if (page.length === 0) return;
     const isSettled = await Promise.all(page.map((signal) => settle(signal, nowMs, deps)));
     await bufferedSignals.delete(page.filter((_, index) => isSettled[index]));
     await deps.yieldToEventLoop();

@@ -206,11 +206,19 @@ export class WorkflowStatements {
   }
 
   /** Few signals have expired, so `OFFSET 0` keeps the planner from following `seq` through all the others. */
-  listExpiredSignals({ nowMs, afterSeq, limit }: Parameters<WorkflowStore['listExpiredSignals']>[0]): Statement {
-    const text = `SELECT seq, key, event FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
+  listExpiredSignals({
+    nowMs,
+    afterSeq,
+    limit,
+    maxBytes,
+  }: Parameters<WorkflowStore['listExpiredSignals']>[0]): Statement {
+    const candidates = `${this.#signalsTable} WHERE seq = ANY (ARRAY(
       SELECT seq FROM (SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms OFFSET 0) expired
-      WHERE seq > $2::bigint ORDER BY seq LIMIT $3::bigint)) ORDER BY seq`;
-    return { text, values: [nowMs, afterSeq, limit] };
+      WHERE seq > $2::bigint ORDER BY seq LIMIT $3::bigint))`;
+    const text = `SELECT seq, key, event FROM (
+      SELECT seq, key, event, sum(octet_length(event)) OVER (ORDER BY seq) AS bytes FROM ${candidates}) page
+      WHERE (bytes - octet_length(event) >= $4::float8) IS NOT TRUE ORDER BY seq`;
+    return { text, values: [nowMs, afterSeq, limit, maxBytes ?? null] };
   }
 
   deleteBufferedSignals(seqs: readonly number[]): Statement {

@@ -2,7 +2,7 @@
 // searchable fields.
 import { fromStorableText, toStorableText } from '../../../core/records/stored-text.js';
 import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import { readStreamPage } from '../../../ports/partial-reads.js';
+import { readStreamPage, takeUpToBytes } from '../../../ports/partial-reads.js';
 import { WAIT_REASONS, sumCountedRows, type CountedGroup } from '../../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../../ports/workflow-progress.js';
 import type {
@@ -319,12 +319,17 @@ export class WorkflowStatements {
     nowMs,
     afterSeq,
     limit,
+    maxBytes,
   }: Parameters<WorkflowStore['listExpiredSignals']>[0]): readonly ExpiredSignal[] {
-    const sql = `SELECT seq, name, id, event FROM pulsework_workflow_signal WHERE seq IN (
+    const sizesSql = `SELECT seq, length(CAST(event AS BLOB)) AS bytes FROM pulsework_workflow_signal WHERE seq IN (
       SELECT seq FROM pulsework_workflow_signal INDEXED BY pulsework_workflow_signal_until
       WHERE until_ms <= ? AND seq > ? ORDER BY seq LIMIT ?) ORDER BY seq`;
+    const sizes = this.#prepareCached(sizesSql).all(nowMs, afterSeq, limit);
+    const seqs = takeUpToBytes(sizes, (row) => Number(row['bytes']), maxBytes).map((row) => Number(row['seq']));
+    const sql = `SELECT seq, name, id, event FROM pulsework_workflow_signal
+      WHERE seq IN (SELECT value FROM json_each(?)) ORDER BY seq`;
     return this.#prepareCached(sql)
-      .all(nowMs, afterSeq, limit)
+      .all(JSON.stringify(seqs))
       .map((row) => ({
         key: { name: fromStorableText(String(row['name'])), id: fromStorableText(String(row['id'])) },
         event: toInboxEvent(row),

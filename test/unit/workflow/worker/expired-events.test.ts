@@ -58,3 +58,16 @@ it.each<Case>([
     fate === 'deleted' ? none : { ...none, [fate]: count },
   );
 });
+
+it('holds only a few large signals in memory at a time', async () => {
+  const { records, store } = await memoryRecords();
+  const payload = 'x'.repeat(2 ** 19);
+  for (let index = 0; index < 5; index++) {
+    await store.append(ORDER, { kind: 'signal', name: 'page', eventId: `${index}`, payload }, { nowMs: 0, keepMs: 1 });
+  }
+
+  const pageLengths: number[] = [];
+  for await (const page of records.bufferedSignals.expiredPages(1)) pageLengths.push(page.length);
+
+  expect(pageLengths).toEqual([2, 2, 1]);
+});
