@@ -9,6 +9,7 @@ import { wrongStateError } from '../define/workflow-errors.js';
 import { jsonBytesOf } from '../events/event-limits.js';
 import { signalOfStartEvent, type EventMessage } from '../events/event-message.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
+import type { MeasuredInbox } from '../records/runs.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 
 const MAX_UNREAD_MIB = 32;
@@ -29,6 +30,7 @@ export class UnreadSignalLimit {
     if (bytes < MAX_UNMEASURED_BYTES) return undefined;
     const outline = await records.runs.measureInbox(key);
     if (outline !== undefined && !hasEnded(outline.record.status) && outline.inboxBytes >= MAX_UNREAD_BYTES) {
+      if (isAwaitedByFullRun(signal.name, outline)) return undefined;
       return wrongStateError(
         key,
         `has ${MAX_UNREAD_MIB} MiB of unread signals, which is the limit; send this signal again once the run has read them`,
@@ -37,4 +39,11 @@ export class UnreadSignalLimit {
     this.#unmeasuredBytesByRun.delete(run);
     return undefined;
   }
+}
+
+/** A run may need one signal before it reads the others. The next is rejected until the run has taken that one. */
+function isAwaitedByFullRun(name: string | undefined, { record, newestEvent }: MeasuredInbox): boolean {
+  const awaits = (signalName: string | undefined): boolean =>
+    record.waits.some((wait) => wait.command === 'signal' && wait.name === signalName);
+  return awaits(name) && newestEvent?.kind === 'signal' && !awaits(newestEvent.name);
 }

@@ -34,6 +34,20 @@ inVirtualTime('a run with 32 MiB of unread signals rejects the next, and can be 
   expect((await workflows.describe(upload, 'a'))?.status).toBe('terminated');
 });
 
+inVirtualTime('a full run takes the signal that it waits for, and then reads the others', async (fleet) => {
+  const workflows = await fleet.worker([upload], NO_SCANS);
+  await workflows.start(upload, { id: 'a', input: null });
+  await fleet.advanceBy(1);
+  const send = (name: string, payload: string) => workflows.signal(upload, 'a', name, payload);
+  for (let page = 0; page < 3; page++) await send('page', 'x'.repeat(11 * MIB));
+  await expect(send('page', 'x'.repeat(MIB / 4))).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
+
+  await send('open', 'now');
+  await fleet.advanceBy(minutes(1));
+
+  expect(await workflows.describe(upload, 'a')).toMatchObject({ status: 'completed', result: 3 });
+});
+
 inVirtualTime('signals that outgrow the heap block their run, which a larger worker completes', async (fleet) => {
   const restart = async (heapBytes: number) => {
     await fleet.stopWorkers();
