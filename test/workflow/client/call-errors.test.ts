@@ -62,11 +62,16 @@ describe('result()', () => {
   });
 
   it('rejects if the workflow is purged while it waits', async () => {
-    const { workflows, fleet, start, outcomeOf } = await oneWorker([waiter], { scanIntervalMs: 100 });
+    const { workflows, fleet, store, outage, start } = await oneWorker([waiter], { scanIntervalMs: 100 });
+    const elsewhere = await fleet.worker([waiter], { store });
     await start('main', 'a');
     const result = workflows.handle('main', 'a').result({ timeoutMs: 900 }).catch(String);
     await fleet.advanceBy(50);
-    await outcomeOf(workflows.purge('main', 'a'), seconds(1));
+    // A purge terminates a running workflow first. The outage keeps the caller from reading that state.
+    outage.isDown = true;
+    await elsewhere.purge('main', 'a');
+    outage.isDown = false;
+    await fleet.advanceBy(seconds(1));
 
     expect(await result).toContain('was purged');
   });
