@@ -15,6 +15,9 @@ const definitions = [
   defineWorkflow({ ...base, name: 'reused', idReuse: 'after-end' }),
 ];
 
+/** A deletion leaves only this record, which keeps a replay from starting the workflow again. */
+const tombstoneOf = (name: string) => ({ name: `pulsework/deleted/${name}`, input: null });
+
 async function storeWithLostKey(name: string): Promise<WorkflowStore> {
   const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
   const lost = withPayloadCodec(store, aesGcmCodec({ keys: { k1: new Uint8Array(32) }, encryptWith: 'k1' }));
@@ -37,7 +40,7 @@ test.for(['once', 'reused'])('the CLI lists and deletes the unreadable records o
   expect(await print('schedules list')).toMatch(/nightly.*unreadable/);
   expect(await print(`schedules delete ${name} nightly --yes`)).toContain('Deleted');
   expect(await print(`workflows delete ${name} w-1 --yes`)).toContain('deleted');
-  expect(await store.list({ limit: 9 })).toEqual([]);
+  expect(await store.list({ limit: 9 })).toMatchObject([tombstoneOf(name)]);
 });
 
 test.for(['once', 'reused'])(
@@ -54,7 +57,7 @@ test.for(['once', 'reused'])(
     expect(await call('workflows?id=w-1')).toMatchObject({ rows: [{ id: 'w-1' }] });
     expect(await call(`workflows/show?name=${name}&id=w-1`)).toMatchObject({ status: 'completed', detail: reason });
     expect(await call('workflows/delete', { name, id: 'w-1', status: 'completed' })).toEqual({ action: 'deleted' });
-    expect(await store.list({ limit: 9 })).toEqual([]);
+    expect(await store.list({ limit: 9 })).toMatchObject([tombstoneOf(name)]);
   },
 );
 
