@@ -1,6 +1,6 @@
 // docs/guides/workflow-callbacks.md: an answer counts from its arrival, and one that nothing reads leaves a warning.
 import { days, hours, minutes, seconds, topic } from 'pulsework';
-import { defineWorkflow, resolveOn, workflowContract, type ExtendedFlow } from 'pulsework/workflow';
+import { defineWorkflow, resolveOn, workflowContract, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../support/story.js';
@@ -108,7 +108,7 @@ test.each<[string, Run]>([
   expect(counts).toEqual([0, 0, 1, 1]);
 });
 
-test('only the early events that nothing has read leave a warning when they expire', async () => {
+test('only the early events that nothing has read leave a dead letter or a warning when they expire', async () => {
   const { fleet, client, byKey, warnings } = await waiting(withTimeout, 1);
   for (const id of ['in time', 'too late', 'never']) await client.signal('job', id, 'paid');
   await client.cancel('job', 'never');
@@ -117,10 +117,11 @@ test('only the early events that nothing has read leave a warning when they expi
   await fleet.advanceBy(hours(24) + minutes(1));
   await client.start(contract, { id: 'too late', input: null });
   await fleet.advanceBy(days(6) + hours(2));
-  expect(warnings('workflow event expired')).toMatchObject([
-    { id: 'too late', name: 'paid' },
-    { id: 'never', name: 'paid' },
-    { id: 'never', event: 'cancel' },
+  const letters = fleet.deadLetters(workflowEvents('job')).map(({ reason }) => reason);
+  expect(letters.toSorted()).toEqual([
+    expect.stringMatching(/never.* of this cancellation/),
+    expect.stringMatching(/never.* of this signal/),
+    expect.stringMatching(/too late.* of this signal/),
   ]);
   const answer = { workflow: 'job', source: expect.stringContaining('answers') as unknown };
   expect(warnings('callback event expired')).toMatchObject([answer, answer]);
