@@ -129,11 +129,13 @@ test('`cancel` refunds once, and warns before it can abort a cleanup', async ({ 
   });
   await run('cancel order loan --yes');
   await waitsFor('loan', 'returned');
-  const second = await run('cancel order loan', { tty: true, stdin: 'n\n' });
+  const repeated = await run('cancel order loan --yes');
+  const forced = await run('cancel order loan --force', { tty: true, stdin: 'n\n' });
   await run('signal order loan returned');
   await reaches('loan', 'cancelled');
 
-  expect(second.stderr).toMatch(/can abort the cleanup.*\nCancel workflow/);
+  expect(repeated.stdout + repeated.stderr).toContain('The cleanup continues.');
+  expect(forced.stderr).toMatch(/can abort the cleanup.*\nCancel workflow/);
   expect(ledger.of('waiting-1')).toEqual(REFUNDED);
   expect(ledger.of('waiting-2')).toEqual(['reserve', 'charge']);
   expect(ledger.of('loan')).toEqual(['reserve', 'refund', 'release']);

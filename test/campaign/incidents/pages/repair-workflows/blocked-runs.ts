@@ -97,9 +97,9 @@ export const givenUpWhileBlocked: Drill = {
     await site.deploy('fixed');
     await expectAtEnd(site, 'checkout', {
       'A-1': [...PAID, 'lock', 'unlock', 'refund', 'release'],
-      repeated: [...PAID, 'lock', 'refund', 'release'],
+      repeated: [...PAID, 'lock', 'unlock', 'refund', 'release'],
       terminated: PAID,
     });
-    section.requireWarning('do not repeat it', cancel);
+    section.requireWarning('stores the cancellation although it exits with 1', cancel);
   },
 };
