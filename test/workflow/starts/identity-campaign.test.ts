@@ -8,12 +8,11 @@ it('events and answers reach the right run in random programs that reuse ids', {
   }
 });
 
-it('a fork comes after a start that was queued in a store outage', async () => {
+it('a fork is refused while a start that was queued in a store outage runs', async () => {
   const { violations, ledger } = await runIdentityProgram(143);
-  const [started, forked] = ledger.beginnings.slice(-2);
 
   expect(violations).toEqual([]);
-  expect([forked?.id.startsWith('fork'), forked?.token]).toEqual([true, started?.token]);
+  expect(ledger.beginnings.at(-1)?.id).not.toMatch(/^fork/);
 });
 
 it('a deletion waits for a repeated start that was queued in a store outage', async () => {
@@ -28,4 +27,11 @@ it('a signal that a fork has copied passes from its failed original to the next 
 
   expect(violations).toEqual([]);
   expect(ledger.readers.get('do/more#m3.')).toEqual(new Set(['run15']));
+});
+
+it("a termination through a cancelled run's handle spares a signal that an outage has queued for the next run", async () => {
+  const { violations, ledger } = await runIdentityProgram(242609);
+
+  expect(violations).toEqual([]);
+  expect(ledger.readers.get('do#m4.')?.size).toBe(1);
 });
