@@ -33,7 +33,9 @@ export async function findRepeatedTransforms(
   const originalByOutput = new Map(earlier.map(({ before, after }) => [after, before]));
   const changed = findTransformedFields(stored, await outputOf(schema, stored));
   const suspects = changed.filter(({ before }) => originalByOutput.has(before));
-  if (suspects.length === 0) return [];
+  // Of the amounts 1 and 100, the second is also the first in cents. Code that has converted both back is right.
+  const inputs = new Set(earlier.map(({ before }) => before));
+  if (suspects.every(({ before }) => inputs.has(before))) return [];
   const originals = suspects.map(({ path, before }) => ({ path, before: originalByOutput.get(before) }));
   const output = await outputOf(schema, withoutTransforms(stored, originals));
   return suspects.flatMap(({ path, before }) => (valueAt(output, path) === before ? [path] : []));

@@ -81,6 +81,7 @@ describe('a message that fails its schema', () => {
     const order = await chargedOrder(noting(alerting, 'too long'));
 
     expect(await order.deploy(noting(alerting, 'short'))).toBe('blocked');
+    expect(await order.question()).toContain('catch the error after it, and send the value in a new call');
     expect(await order.deploy((flow) => alerting(flow, 'short').catch(() => publish(flow, 'short')))).toBe('completed');
     expect(order.fleet.published(notes)).toHaveLength(1);
   });

@@ -174,6 +174,24 @@ describe('a transform from euros to cents', () => {
     expect((await fleet.workflows.describe('order', 'A'))?.result).toBe(500);
   });
 
+  it.each([
+    { divisor: 100, expected: { status: 'completed', result: 10_000 } },
+    { divisor: 1, expected: { status: 'blocked' } },
+  ])('tells 100 euros from 1 euro in cents, if the code divides by $divisor', async ({ divisor, expected }) => {
+    const order = defineWorkflow({
+      name: 'order',
+      version: 1,
+      input: z.array(Plan.shape.amount),
+      run: async (flow, [first, ...rest]): Promise<unknown> =>
+        rest.length === 0 ? first : flow.continueAsNew(rest.map((cents) => cents / divisor)),
+    });
+    const fleet = await startFleet(running(order), { workers: 1 });
+    await fleet.workflows.start('order', { id: 'A', input: [7, 1, 100] });
+    await fleet.advanceBy(minutes(1));
+
+    expect(await fleet.workflows.describe('order', 'A')).toMatchObject(expected);
+  });
+
   it('lets a child apply another transform to the same value', async () => {
     const input = z.number().transform((cents) => cents + 19);
     const tax = defineWorkflow({ name: 'tax', version: 1, input, run: async (_, cents) => cents });

@@ -4,6 +4,7 @@ import { withCorrections } from '../../../core/records/corrected-values.js';
 import { createMarker, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { OutgoingRow } from '../../../ports/workflow-store.js';
 import { validateStoredValue } from '../../define/runnable-workflow.js';
+import { replayDivergedError } from '../../define/workflow-errors.js';
 import { describeLimitViolation } from '../../events/event-limits.js';
 import type { Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
@@ -16,6 +17,9 @@ import { buildRemoteStepAttempt } from '../commands/remote-steps.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
 export type CorrectionDependencies = ExecutionDependencies & MessageDependencies;
+
+const REJECTION_STAYS =
+  'a corrected value cannot be sent, because the history has work that followed its rejection, such as a catch or finally block; keep that work, catch the error after it, and send the value in a new call';
 
 interface Correction {
   readonly at: number;
@@ -41,8 +45,10 @@ export async function sendCorrectedValues(
     execution = new Execution(blocked.workflow, blocked.record, deps);
     await execution.replay(amended());
   }
-  // The history has the reaction of a `catch` or `finally` block to the rejection, so the rejection must stay.
-  if (isHistoryMismatchText(execution.problem?.message ?? '')) return blocked;
+  if (execution !== blocked && isHistoryMismatchText(execution.problem?.message ?? '')) {
+    blocked.problem = replayDivergedError(REJECTION_STAYS);
+    return blocked;
+  }
   for (const correction of corrections) await record(leased, execution, correction, deps);
   return execution;
 }
