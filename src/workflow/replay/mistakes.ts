@@ -92,7 +92,7 @@ export class Mistakes {
     return (
       this.#blockOnRejectedValues(errors) ||
       this.block(
-        `the workflow never awaited an operation that failed; await it, or add catch() if its failure does not matter: ${failure.message}`,
+        `the workflow never awaited an operation that failed; await it just before the workflow ends, or add catch() if its failure does not matter: ${failure.message}`,
       )
     );
   }

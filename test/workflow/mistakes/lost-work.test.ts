@@ -8,7 +8,7 @@ import { startOrder, workflow } from '../sagas/saga-kit.js';
 import { chargedOrder, expectKitToFail, type Ending } from './blocked-order.js';
 
 describe('a failure that nothing awaits', () => {
-  const REMEDY = 'never awaited an operation that failed; await it, or add catch()';
+  const REMEDY = 'never awaited an operation that failed; await it just before the workflow ends, or add catch()';
   const reserve = (flow: ExtendedFlow) => flow.step('reserve', () => poison('sold out'));
   const packing =
     (use: (reserved: Promise<unknown>) => unknown): Ending =>
