@@ -29,7 +29,17 @@ describe('a message that fails its schema', () => {
     ['is one of several in flow.all', (flow, note) => flow.all([1, 2, 3].map(() => publish(flow, note))), 3],
     ['is in Promise.any', (flow, note) => Promise.any([publish(flow, note), flow.step('call', () => poison('no'))]), 1],
     ['is in a scope', (flow, note) => flow.scope('notify', () => publish(flow, note)), 1],
-    ['has a finally block', (flow, note) => publish(flow, note).finally(() => flow.sleep('rest', 1_000)), 1],
+    [
+      'has a finally block',
+      async (flow, note) => {
+        try {
+          await publish(flow, note);
+        } finally {
+          await flow.sleep('rest', 1_000);
+        }
+      },
+      1,
+    ],
     [
       'is awaited after other work',
       async (flow, note) => {
