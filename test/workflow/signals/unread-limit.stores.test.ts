@@ -75,7 +75,7 @@ inVirtualTime('signals that outgrow the heap block their run, which a larger wor
     workflows.signal(upload, 'dropped', 'page', 'last', { requireRunning: false }),
   ]);
   await fleet.advanceBy(1);
-  expect((await workflows.history(upload, 'dropped'))?.record.status).toBe('terminated');
+  expect((await workflows.history(upload, 'dropped')).record.status).toBe('terminated');
   workflows = await restart(1e9);
   await fleet.advanceBy(minutes(1));
 
