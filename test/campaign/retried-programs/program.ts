@@ -60,6 +60,10 @@ export function stepsOf(block: Block): Step[] {
 const LEAVES = ['pay', 'pay', 'pay', 'pay', 'work', 'work', 'work', 'sleep', 'signal', 'patch'] as const;
 const BLOCKS = ['all', 'settled', 'lock', 'scope', 'child', 'compensated child', 'map', 'fallback'] as const;
 
+function isLeaf(kind: string): kind is (typeof LEAVES)[number] {
+  return LEAVES.some((leaf) => leaf === kind);
+}
+
 export function generateProgram(seed: number): Program {
   return new Generator(seed).program();
 }
@@ -99,6 +103,10 @@ class Generator {
   #statement(depth: number, isInChild: boolean): Statement {
     if (this.#hasBugs && this.#below(8) === 0) return this.#plain('bug');
     const kind = this.#pick(depth > 1 ? LEAVES : [...LEAVES, ...BLOCKS]);
+    return isLeaf(kind) ? this.#leaf(kind, isInChild) : this.#compound(kind, depth, isInChild);
+  }
+
+  #leaf(kind: (typeof LEAVES)[number], isInChild: boolean): Statement {
     switch (kind) {
       case 'pay':
       case 'work':
@@ -108,8 +116,6 @@ class Generator {
         return this.#plain(kind);
       case 'signal':
         return this.#plain(isInChild ? 'sleep' : kind);
-      default:
-        return this.#compound(kind, depth, isInChild);
     }
   }
 
