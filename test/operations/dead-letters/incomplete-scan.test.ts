@@ -23,7 +23,8 @@ it.each(['groups', 'purge', 'redrive'] as const)(
     });
     await world.store(100);
     const settled = vi.fn();
-    void world.letters()[operation]().then(settled, settled);
+    const letters = world.letters();
+    void (operation === 'purge' ? letters.purge({ all: true }) : letters[operation]()).then(settled, settled);
     const tick = () => clock.advanceBy(seconds(1)).then(() => settled.mock.calls[0]?.[0] as unknown);
     const error = await vi.waitUntil(tick, { timeout: 60_000, interval: 1 });
 

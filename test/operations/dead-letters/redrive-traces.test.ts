@@ -13,9 +13,10 @@ import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 
 it.each([
-  { name: 'redrive', command: 'dead-letters redrive --handler charge' },
-  { name: 'replay', command: 'replay --handler charge --since 1h' },
-])('a $name continues the trace through the outbox, and flushes it before onStop', async ({ command }) => {
+  { name: 'redrive', command: 'dead-letters redrive --handler charge', letterCount: 1 },
+  // A replay skips a message that has a dead letter.
+  { name: 'replay', command: 'replay --handler charge --since 1h', letterCount: 0 },
+])('a $name continues the trace through the outbox, and flushes it before onStop', async ({ command, letterCount }) => {
   const sdk = new OtelSdk();
   sdk.register();
   const server = await serveBroker(embedded().broker, {});
@@ -27,13 +28,14 @@ it.each([
   });
   const world = new DeadLetterWorld(() => wire({ serviceUrl: server.serviceUrl }));
   const application = { handlers: [world.handler()], logger: consoleLogger({ level: 'silent' }) };
-  world.outcome = () => poison('a bug');
+  world.outcome = () => (letterCount > 0 ? poison('a bug') : success());
   const worker = await Runtime.start({ ...application, transport: world.transport(), telemetry: openTelemetry() });
   const traceId = await trace.getTracer('shop').startActiveSpan('request', async (span) => {
     await worker.publisher(topic(world.source)).publish(1);
     return span.spanContext().traceId;
   });
-  await expect.poll(() => listAll(world.letters())).toHaveLength(1);
+  await expect.poll(() => world.runs).toHaveLength(1);
+  await expect.poll(() => listAll(world.letters())).toHaveLength(letterCount);
   await worker.drain();
   const outbox = sqliteOutbox({ database });
   const book = database.transaction(() => outbox.add(database, topic('paid').message(1)));
