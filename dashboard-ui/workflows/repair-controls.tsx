@@ -117,7 +117,7 @@ export interface Choice {
 
 export const NO_CHOICE: Choice = { from: '', keepFinished: false };
 
-/** The two answers to a refusal. Each disables the other. */
+/** The choice between `keepFinished` and `from` after a refusal. Each disables the other. */
 export function ChoiceFields({
   choice: { from, keepFinished },
   onChange,

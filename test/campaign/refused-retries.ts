@@ -1,4 +1,4 @@
-// Campaigns do not look before they retry, so a refusal is one of their right outcomes.
+// Campaigns retry without a dry run, so a refusal is a valid outcome.
 
 /** @returns false if the retry or fork is refused for standing work */
 export function isAccepted(rerun: Promise<unknown>): Promise<boolean> {

@@ -1,4 +1,4 @@
-// What the operations say about a `cancelOn` trigger, and do with it.
+// The operations report and handle a `cancelOn` trigger.
 import { seconds } from 'pulsework';
 import { cancelOn, startOn } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';

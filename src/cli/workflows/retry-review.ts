@@ -9,7 +9,7 @@ import type { RerunChoice, RerunRequest } from '../../workflow/rerun/rerun-reque
 import { parseStep } from '../arguments.js';
 import type { Cli } from '../cli.js';
 
-/** Adds the two answers to a refusal. */
+/** Adds the `--keep-finished` and `--from` choices to a refusal. */
 export function addRerunOptions(command: Command): Command {
   const keep = new Option('--keep-finished', 'keep the finished work that follows a compensated step or the failure');
   return command

@@ -1,4 +1,4 @@
-// A signal that finds its run ended is not dropped in silence. Its caller gets an error or, if the signal has come
+// A signal for a run that has ended is never dropped silently. Its caller gets an error or, if the signal has come
 // through the event topic, it becomes a dead letter.
 import { describeReservedSignalName } from '../../core/records/engine-signals.js';
 import type { EventMessage } from '../events/event-message.js';

@@ -1,4 +1,4 @@
-// Reads what a trigger's function says about the addressee of a message.
+// Reads the workflow id or callback key that a trigger's function returns for a message.
 import { describeValue } from '../../core/base/errors.js';
 import { isOutcome, type Skip } from '../../core/outcome/outcome.js';
 

@@ -1,4 +1,4 @@
-// Words the refusal of a retry or fork, and offers only the answers that would be accepted.
+// Builds the error that refuses a retry or fork. It suggests only the options that would be accepted.
 import { isCommandEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { findCut } from './cut.js';

@@ -1,4 +1,4 @@
-// Finds the timings that Croner accepts, but reads otherwise than the crontab, AWS or Quartz that they may come from.
+// Finds the timings that Croner accepts, but reads differently from the crontab, AWS or Quartz that they may come from.
 // Only new options are checked, so a stored schedule keeps its ticks.
 
 /** The exceptions are unambiguous, and follow daylight saving time where it applies. */

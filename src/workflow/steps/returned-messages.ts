@@ -42,7 +42,7 @@ function isSuccess(value: unknown): value is Success<unknown> {
   return isOutcome(value) && value.kind === 'success';
 }
 
-/** The value of a compensation is ignored, so such a message would be lost without a word. */
+/** The value of a compensation is ignored, so such a message would be lost silently. */
 function isBareMessage(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || !('topic' in value && 'payload' in value)) return false;
   return 'options' in value && isTopic(value.topic);

@@ -1,4 +1,4 @@
-// What a retry makes of the steps and children that had no result when their run ended.
+// How a retry treats the steps and children that had no result when their run ended.
 import { describe, expect, it } from 'vitest';
 import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
 import { cutAtStart, findCut } from '../../../../src/workflow/rerun/cut.js';

@@ -1,4 +1,4 @@
-// The faults that `checkSaga` injects, and the right sagas that it must pass.
+// The faults that `checkSaga` injects, and the correct sagas that it must pass.
 import { setTimeout as delay } from 'node:timers/promises';
 import { days, defineHandler, hours, minutes, poison, success, topic } from 'pulsework';
 import { checkSaga, memoryOutbox } from 'pulsework/testing';

@@ -37,7 +37,7 @@ export const undoAt =
   (item: string, { idempotencyKey }: RunningStep) =>
     provider.giveBack(item, idempotencyKey);
 
-/** A right step, unless `options` spoil it. */
+/** A correct step, unless `options` introduce a mistake. */
 export function buy(flow: ExtendedFlow, provider: Provider, item: string, options: StepOptions<string> = {}) {
   const run = ({ idempotencyKey }: RunningStep) => provider.buy(item, idempotencyKey);
   return flow.step(item, run, { compensate: undoAt(provider), ...options });
