@@ -39,7 +39,7 @@ it.each(['init', 'dev', 'run', 'dashboard', 'publish', 'tail', 'explain', 'docto
 it.each([
   ['', /Develop:.*init.*Deploy:.*rehearse.*Inspect:.*status.*Repair:.*workflows.*More:.*erase-outcomes.*help/s],
   ['workflows', /Commands:.*retry-all.*pause.*whole type.*More:.*fork-all.*purge/s],
-  ['dead-letters', /Commands:.*purge.*all letters.*More:.*export.*import/s],
+  ['dead-letters', /Commands:.*purge.*Needs ids.*--all.*More:.*export.*import/s],
 ])('the help of `pulsework %s` groups the commands by job, with the rare ones last', async (group, order) => {
   const { stdout } = await runCli([group, '--help'].filter(Boolean));
 

@@ -61,7 +61,9 @@ describe('testWorkflow', () => {
     await using test = await testWorkflow(pay, { steps: { charge: () => 'paid' } });
     for (const input of [5, -5]) await test.start(pay, { id: String(input), input });
     expect(await test.result(pay, '5')).toBe('paid');
-    await expect(test.result(pay, '-5')).rejects.toMatchObject({ code: 'WORKFLOW_FAILED' });
+    await expect(test.result(pay, '-5')).rejects.toThrow(
+      /is blocked.*step "charge" was rejected.*does not match its schema/,
+    );
     expect([test.steps, await test.published(charges)]).toEqual([['charge'], []]);
   });
 });
