@@ -180,7 +180,9 @@ it.each([
   await restored.publish(orders, 'later');
   const client = await restored.connectClient([checkout]);
   if (!isBeforeWorkers) await restored.scale(3).then(() => restored.advanceBy(minutes(2)));
-  for (const id of ['paid', 'later']) await client.signal('order', id, 'paid', true);
+  const payment = client.signal('order', 'paid', 'paid', true);
+  await (isBeforeWorkers ? payment : expect(payment).rejects.toMatchObject({ code: 'ILLEGAL_STATE' }));
+  await client.signal('order', 'later', 'paid', true);
   for (const id of ['withdrawn', 'later']) await client.cancel('order', id);
   await client.terminate('order', 'terminated');
   await restored.scale(3);
@@ -693,9 +695,9 @@ it('handlersFinished() keeps the changes of slow handlers across continueAsNew a
 });
 
 it.each([
-  ['charges once if its subscription was kept', false, 1],
-  ['charges an expired order again if its subscription was deleted', true, 2],
-])('a rollback that brings back a trigger %s', async (_, isDeleted, chargeCount) => {
+  ['if its subscription was kept', false, 0],
+  ['and dead-letters the expired order if its subscription was deleted', true, 1],
+])('a rollback that brings back a trigger charges once %s', async (_, isDeleted, letterCount) => {
   let charges = 0;
   const charge: Run = (flow) => flow.step('charge', () => ++charges);
   const release = (options: Partial<WorkflowOptions>) => ({
@@ -712,7 +714,7 @@ it.each([
   await fleet.deploy(before);
   await fleet.advanceBy(minutes(1));
 
-  expect(charges).toBe(chargeCount);
+  expect([charges, fleet.deadLetters(orders).length]).toEqual([1, letterCount]);
 });
 
 it("a step that lets a publisher's error propagate uses no attempt", async () => {
