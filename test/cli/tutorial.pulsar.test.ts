@@ -47,9 +47,9 @@ function startProcess(cwd: string, variables: NodeJS.ProcessEnv, [program = '', 
   return { stop, prints };
 }
 
-async function redriveAndCheck(...options: string[]): Promise<void> {
-  expect(await pulsework('dead-letters', 'redrive', '--yes', ...options)).toMatch(/charged A-2.*Redrove \d+ dead/s);
-  expect(await pulsework('dead-letters', 'list', '--json', ...options)).not.toContain('A-2');
+async function redriveAndCheck(): Promise<void> {
+  expect(await pulsework('dead-letters', 'redrive', '--yes')).toMatch(/charged A-2.*Redrove \d+ dead/s);
+  expect(await pulsework('dead-letters', 'list', '--json')).not.toContain('A-2');
 }
 
 beforeAll(async () => {
@@ -242,26 +242,27 @@ test(
   async ({ pulsar }) => {
     const namespace = `public/tutorial-${randomUUID()}`;
     const orders = `persistent://${namespace}/orders`;
-    const options = ['--url', pulsar.serviceUrl, '--namespace', namespace];
+    writeFileSync(join(project, '.env'), `PULSAR_URL=${pulsar.serviceUrl}\nPULSEWORK_NAMESPACE=${namespace}\n`);
+    onTestFinished(() => rmSync(join(project, '.env')));
     const auditBacklog = async () => (await pulsar.admin.stats(orders)).subscriptions['audit']!.msgBacklog;
     await pulsar.admin.createNamespace(namespace);
     for (const topic of [orders, `persistent://${namespace}/receipts`]) {
       await pulsar.admin.createSubscription(topic, 'audit');
     }
     saveHandler(BROKEN);
-    const worker = start('run', '--health-port', '0', ...options);
-    await pulsework('publish', 'orders', 'orders.ndjson', ...options);
+    const worker = start('run', '--health-port', '0');
+    await pulsework('publish', 'orders', 'orders.ndjson');
     await worker.prints(/unsupported currency EUR/);
     // The same order has been shipped under `dev`.
     await worker.prints(/shipped A-1/);
     expect(await worker.stop('SIGTERM')).toBe(0);
-    expect(await pulsework('dead-letters', 'list', ...options)).toContain('unsupported currency EUR');
+    expect(await pulsework('dead-letters', 'list')).toContain('unsupported currency EUR');
     const before = await auditBacklog();
 
     saveHandler(FIXED);
-    await redriveAndCheck(...options);
+    await redriveAndCheck();
 
-    expect(await pulsework('tail', 'receipts', '--no-follow', ...options)).toContain('{"orderId":"A-2"}');
+    expect(await pulsework('tail', 'receipts', '--no-follow')).toContain('{"orderId":"A-2"}');
     expect(before).toBeGreaterThanOrEqual(2);
     expect(await auditBacklog()).toBe(before);
   },
