@@ -67,10 +67,10 @@ test('the CLI starts, inspects, answers, retries, cancels and deletes workflows'
   await run('signal order a packed -');
   await expect(workflows.handle(order, 'a').result()).rejects.toThrow('closed');
   expect((await run('list --status failed --attribute shop=north')).stdout).toMatch(/order +a +failed.*closed/);
-  expect((await run('start order a 5', 1)).stderr).toContain('workflows retry');
+  expect((await run('start order a 5', 1)).stderr).toContain('is failed, so nothing was started');
   isOpen = true;
   expect((await run('retry order a --wait')).stdout).toBe('["ann",5]\n');
-  expect((await run('start order a 5', 1)).stderr).toMatch(/is completed; use another id$/m);
+  expect((await run('start order a 5', 1)).stderr).toMatch(/is completed, so .*"pulsework workflows show order a"$/m);
   expect((await run('show order a')).stdout).toMatch(/signal "packed" +kept.*input: 5/s);
   await replayHistory(order, (await run('export order a')).json()[0]);
   await run('retry order a --from packed --fork b');

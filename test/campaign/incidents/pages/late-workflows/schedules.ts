@@ -81,7 +81,6 @@ export const missedTick: Drill = {
     await startTick(shortTime);
     await site.expectEffects({ [`nightly@${shortTime}`]: SENT });
     section.requireWarning('end it with `.000Z`', section.block(1));
-    section.requireWarning('Ignore its advice to `use another id`', section.block(1));
     await auditTicks(site);
   },
 };

@@ -73,10 +73,7 @@ export const startByHand: Drill = {
     await site.run('pulsework workflows pause checkout');
     await site.paste(section.block(0));
     const [repeat] = await site.paste(section.block(0), { mayFail: true });
-    assert.match(repeat!.output, /already exists.*use another id/);
-    if (!section.says('Ignore its advice to `use another id`')) {
-      await site.paste(section.block(0), { names: { 'checkout A-1': 'checkout A-1-again' } });
-    }
+    assert.match(repeat!.output, /already exists.*nothing was started/);
     await site.pasteTwice(section.block(1));
     await site.run('pulsework workflows unpause checkout');
     for (const id of missing) await site.untilStatus('checkout', id, 'completed');
