@@ -281,7 +281,7 @@ incident(
     expect(await next()).toContain('Would replay 20 messages');
     const replay = site.commands.shift()!;
     expect(await run(replay)).toContain('Replayed 20 of 20');
-    expect(await run(replay)).toContain('Replayed 0 of 20: 20 suppressed');
+    expect(await run(replay, 1)).toContain('Replayed 0 of 20: 20 suppressed');
     expect([...state.index.values()].filter(Boolean)).toHaveLength(20);
     await expect.poll(() => state, WAIT).toMatchObject({ audited: 20, outputs: 40, ingested: 19 });
 

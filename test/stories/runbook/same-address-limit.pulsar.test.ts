@@ -8,24 +8,20 @@ import { ids } from '../support/story.js';
 const test = testWithBroker({ proxies: 0, settings: { maxSameAddressConsumersPerTopic: 3 } });
 const MAILS = ids('mail', 6);
 
-test(
-  '`retries run` warns and goes on if its host has no room for the lock',
-  { timeout: 400_000 },
-  async ({ broker }) => {
-    const { serviceUrl, adminUrl, admin } = broker;
-    await admin.createNamespace('public/one-host');
-    const service = new MailService(admin, 'public/one-host', { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl });
-    const worker = await service.startWorker(wire({ serviceUrl, adminUrl }));
-    service.outcome = 'retry';
-    await Promise.all(MAILS.map((id) => worker.publisher(mails).publish(id, { key: id })));
-    await expect.poll(() => service.backlog('mails-mailer-RETRY')).toBe(MAILS.length);
-    await expect.poll(() => service.backlog('mails')).toBe(0);
-    service.outcome = 'send';
+test('`retries run` copies nothing if its host has no room for the lock', { timeout: 400_000 }, async ({ broker }) => {
+  const { serviceUrl, adminUrl, admin } = broker;
+  await admin.createNamespace('public/one-host');
+  const service = new MailService(admin, 'public/one-host', { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: adminUrl });
+  const worker = await service.startWorker(wire({ serviceUrl, adminUrl }));
+  service.outcome = 'retry';
+  await Promise.all(MAILS.map((id) => worker.publisher(mails).publish(id, { key: id })));
+  await expect.poll(() => service.backlog('mails-mailer-RETRY')).toBe(MAILS.length);
+  await expect.poll(() => service.backlog('mails')).toBe(0);
+  service.outcome = 'send';
 
-    const result = await service.run('retries run mail --yes --json');
+  const result = await service.run('retries run mail --yes', { code: 1 });
 
-    const notes = [expect.stringContaining('Raise maxSameAddressConsumersPerTopic.') as string];
-    expect(result.json()).toEqual([{ total: MAILS.length, notes, isComplete: true }]);
-    expect(await service.sentInTheEnd()).toEqual(MAILS);
-  },
-);
+  expect(result.stderr).toMatch(/leaves no room for the lock.*raise maxSameAddressConsumersPerTopic/);
+  expect(await service.backlog('mails-mailer-RETRY')).toBe(MAILS.length);
+  expect(service.sent).toEqual([]);
+});
