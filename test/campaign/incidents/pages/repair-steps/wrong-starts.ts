@@ -77,7 +77,7 @@ export const wrongImport: Drill = {
 };
 
 export const troubledImport: Drill = {
-  title: 'the stuck and blocked runs of a wrong import are refunded too, and an earlier cleanup is aborted',
+  title: 'the stuck and blocked runs of a wrong import are refunded too, and an earlier cleanup ends',
   sections: [HEADING],
   service: CHECKOUT,
   async run(site) {
@@ -105,9 +105,9 @@ export const troubledImport: Drill = {
       variables: { SINCE: since, UNTIL: new Date().toISOString() },
       mayFail: true,
     });
-    assert.match(dryRun!.output, /already cancelled.*"cleaning"/);
+    assert.match(dryRun!.output, /Already cancelled.*"cleaning"\. The cleanup continues/);
     await site.paste(section.block(2));
-    await expectAtEnd(site, 'checkout', { cleaning: [...PAID, 'lock', 'refund', 'release'] });
+    await expectAtEnd(site, 'checkout', { cleaning: [...PAID, 'lock', 'unlock', 'refund', 'release'] });
 
     // Later, a colleague repairs what had held the other runs up.
     await site.deploy('fixed');
@@ -117,6 +117,5 @@ export const troubledImport: Drill = {
     await expectAtEnd(site, 'checkout', { held: REFUNDED, refunding: REFUNDED, blocked: REFUNDED });
     assert.equal(request!.code, 1);
     section.requireWarning('A blocked run also causes that exit code');
-    section.requireWarning('lists a run as `already cancelled`', cancelAll);
   },
 };
