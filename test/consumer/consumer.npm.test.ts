@@ -20,7 +20,7 @@ it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
 
 it('workflows keep their signals with zone.js loaded, and startup names it', { timeout: TIMEOUT_MS }, async () => {
   const output = await lab.run({ project: 'esm', args: ['with-zone.mjs'] });
-  expect(output).toBe('yes yes yes yes; zone.js has replaced the global Promise');
+  expect(output).toBe('yes yes yes blocked; zone.js has replaced the global Promise');
 });
 
 it.each(['import', 'commonjs', 'esm-bundle', 'cjs-bundle'])(

@@ -10,7 +10,7 @@ const openings = [
   (flow) => Promise.race([flow.signal('ok'), flow.sleep('remind', 10)]),
   (flow) => Promise.race([(async () => String(await flow.signal('ok')))(), flow.sleep('remind', 10)]),
   (flow) => flow.all([flow.signal('ok'), fail(flow)]).catch(() => undefined),
-  // A rejection that nothing handles must not end the process.
+  // A rejection that nothing handles blocks the run, and must not end the process.
   (flow) => void (async () => String(await fail(flow)))(),
 ];
 
@@ -27,7 +27,9 @@ for (const open of openings) {
   await test.start('job', { id: '1', input: null });
   await test.advanceBy(100);
   await test.signal('job', '1', 'ok', 'yes');
-  results.push(await test.result('job', '1'));
+  results.push(
+    await test.result('job', '1').catch(({ message }) => /blocked.*never awaited/.test(message) && 'blocked'),
+  );
   await test.close();
 }
 console.log(`${results.join(' ')}; ${reasons[0]}`);
