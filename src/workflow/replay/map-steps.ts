@@ -5,7 +5,7 @@
 // and a fork issue the next item at the same point.
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { HandledSignal } from '../../core/records/workflow-journal.js';
+import type { HandledSignal, JournalEntry } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import type { MapOptions, RunningStep } from '../define/step-options.js';
 import type { MapSlots, StepSpec } from './command-specs.js';
@@ -17,6 +17,7 @@ import { createStepSpec } from './step-command.js';
 const DEFAULT_CONCURRENCY = 10;
 /** Keeps an outage from using up the attempts of the whole list. */
 const MAX_FREED_ITEMS_PER_SLOT = 10;
+const START_SUFFIX = ': concurrency';
 const STOP_CODES = new Set(['WORKFLOW_CANCELLED', 'WORKFLOW_SCOPE_CANCELLED', 'WORKFLOW_TIMED_OUT']);
 
 interface MapHost {
@@ -47,6 +48,11 @@ export function checkMapArguments(...[name, items, run, options = {}]: MapArgume
   check.throwIfAny();
   const { concurrency: _concurrency, ...stepOptions } = options;
   createStepSpec(name, () => undefined, stepOptions);
+}
+
+/** Whether an entry is the result of the step with which a map records its concurrency. That step has no effect. */
+export function isMapStart(name: string | undefined, entry: JournalEntry | undefined): boolean {
+  return entry?.kind === 'completed' && entry.itemCount !== undefined && name?.endsWith(START_SUFFIX) === true;
 }
 
 /** The maps of one execution. */
@@ -81,7 +87,7 @@ export class Maps {
     };
     // The concurrency decides the order of the commands. Recording it lets a deploy change it.
     const record = (isCleanup: boolean): Promise<unknown> =>
-      issue(`${name}: concurrency`, () => ({
+      issue(`${name}${START_SUFFIX}`, () => ({
         ...createStepSpec(name, () => concurrency, isCleanup ? { onCancel: 'finish' } : undefined),
         mapRole: { kind: 'start', name, itemCount: items.length },
       }));

@@ -199,3 +199,17 @@ it.each([
   if (isRefused) await test.retry(report, second!);
   expect(await test.describe(report, second!)).toMatchObject({ status: 'running' });
 });
+
+it.each([
+  ['its refund', false],
+  ['a retry that failed before the map', true],
+])('the step that records the concurrency of a map is no standing work after %s', async (_, isDeclinedOnce) => {
+  const { retry } = await failedOrder(async (flow, shop) => {
+    await shop.pay(flow, 'charge', { failsOn: isDeclinedOnce ? 2 : 0 });
+    await flow.map('seats', ['1A', '1B'], (seat) => seat, { compensate: shop.refund });
+    await shop.work(flow, 'ship', { failsOn: 1 });
+  });
+  if (isDeclinedOnce) expect(await retry(KEEP)).toEqual(['failed']);
+
+  expect(await retry()).toEqual(['completed', isDeclinedOnce ? 'charge 3' : 'charge 2', 'ship 2']);
+});
