@@ -60,6 +60,17 @@ describe('a second start message', () => {
     expect(charged).toEqual(['A']);
   });
 
+  it('is acknowledged if it repeats the message of a run that has failed again after a retry', async () => {
+    const { fleet, book, reasons } = await startShop();
+    await book('A', 'declined');
+    await fleet.workflows.retry('booking', 'A');
+    await fleet.advanceBy(seconds(1));
+
+    await book('A', 'declined');
+
+    expect(reasons()).toEqual([]);
+  });
+
   it.each(['cancel', 'terminate'] as const)('is a dead letter after %s()', async (stop) => {
     const { fleet, book, reasons } = await startShop();
     await book('A', 'slow');
