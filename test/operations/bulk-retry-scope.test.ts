@@ -1,4 +1,4 @@
-// A bulk retry takes only roots, and leaves out what somebody has stopped.
+// A bulk retry selects only root workflows, and leaves out those that somebody has stopped.
 import { poison, seconds } from 'pulsework';
 import { describe, expect, it } from 'vitest';
 import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';

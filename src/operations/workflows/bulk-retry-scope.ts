@@ -1,4 +1,4 @@
-// A bulk retry takes only roots, and leaves out what somebody has stopped.
+// A bulk retry selects only root workflows, and leaves out those that somebody has stopped.
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { isCommandEntry, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';

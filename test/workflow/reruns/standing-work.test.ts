@@ -1,4 +1,4 @@
-// What a retry refuses, what its refusal offers, and what each answer does.
+// The refusals of a retry, the options that they suggest, and the effect of each option.
 import { hours, minutes, poison, seconds } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import { Workflows, memoryWorkflowStore, type ExtendedFlow, type RetryWorkflowOptions } from 'pulsework/workflow';
