@@ -19,7 +19,7 @@ import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 export type CorrectionDependencies = ExecutionDependencies & MessageDependencies;
 
 const REJECTION_STAYS =
-  'a corrected value cannot be sent, because the history has work that followed its rejection, such as a catch or finally block; keep that work, catch the error after it, and send the value in a new call';
+  'a corrected value cannot be sent, because the run has recorded work that followed its rejection, such as a catch or finally block; keep that work, catch the error after it, and send the value in a new call';
 
 interface Correction {
   readonly at: number;
