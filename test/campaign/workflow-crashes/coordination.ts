@@ -36,11 +36,8 @@ const jobs = topic('jobs', { payload: z.string() });
 const keyOf = (id: string): string => id.slice(0, 1);
 
 /** @returns the violations */
-export function runCoordination(
-  seed: number,
-  store: WorkflowStore = memoryWorkflowStore(),
-): Promise<readonly string[]> {
-  return new Coordination(seed, store).run();
+export function runCoordination(seed: number): Promise<readonly string[]> {
+  return new Coordination(seed, memoryWorkflowStore()).run();
 }
 
 class Coordination implements WorkerPlace {
