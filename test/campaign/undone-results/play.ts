@@ -1,10 +1,10 @@
 // Plays a program: the generated actions, and then the repairs that the manual gives, until the order completes.
 import type { WorkflowClient, WorkflowStore, Workflows } from 'pulsework/workflow';
-import { hasEnded, readRunOrigin, type KeptTurn } from '../../../src/core/records/workflow-journal.js';
+import { hasEnded } from '../../../src/core/records/workflow-journal.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { Ledger } from './ledger.js';
 import { LONG_PAUSE_MS, type Action, type Program } from './program.js';
-import { codeOf, defineProgram, type Build } from './workflows.js';
+import { codeOf, defineProgram, type Build, type Deployment } from './workflows.js';
 import { World, type Database, type Process } from './world.js';
 
 export const BLOCKED_ON = 'blocked on the undone ';
@@ -19,30 +19,24 @@ export interface Fleet {
   readonly next?: { readonly afterMs: number; readonly workers: readonly Build[] } | undefined;
   /** Queries the ended runs at the end. */
   readonly reader?: Build | undefined;
-}
-
-/** What a retry or fork has kept. It only explains differences, and the ledger does not depend on it. */
-export interface Plan {
-  /** The number of events before it. */
-  readonly eventCount: number;
-  readonly turns: readonly KeptTurn[];
+  readonly onStepExhausted?: Deployment['onStepExhausted'];
 }
 
 export interface Outcome {
   readonly events: readonly string[];
   readonly violations: readonly string[];
   readonly hasGoneOnWithRefund: boolean;
-  readonly plans: readonly Plan[];
+  /** The number of events before each retry of a child, which its worker plans. */
+  readonly childRetries: readonly number[];
 }
 
 export async function play(program: Program, fleet: Fleet, database: Database): Promise<Outcome> {
   const ledger = new Ledger();
-  const plans: Plan[] = [];
+  const childRetries: number[] = [];
   const observe = (store: WorkflowStore): WorkflowStore =>
     storeWith(store, {
       restore(next) {
-        const turns = database.codec === undefined ? readRunOrigin(next.journal)?.turns : undefined;
-        if (turns !== undefined) plans.push({ eventCount: ledger.events.length, turns });
+        if (next.record.name === 'part') childRetries.push(ledger.events.length);
         return store.restore(next);
       },
     });
@@ -50,7 +44,7 @@ export async function play(program: Program, fleet: Fleet, database: Database): 
   try {
     await new Operator(program, fleet, world, ledger).play();
     const { events, violations, hasGoneOnWithRefund } = ledger;
-    return { events, violations, hasGoneOnWithRefund, plans };
+    return { events, violations, hasGoneOnWithRefund, childRetries };
   } finally {
     await world.close();
   }
@@ -176,7 +170,8 @@ class Operator {
     for (const build of this.#builds) {
       const process = await this.#world.startProcess(build);
       const { runtime, store, pause } = process;
-      const deployment = { build, isFixed: this.#isFixed, ledger: this.#ledger, pause };
+      const { onStepExhausted } = this.#fleet;
+      const deployment = { build, isFixed: this.#isFixed, ledger: this.#ledger, pause, onStepExhausted };
       const definitions = defineProgram(this.#program.body, deployment);
       const workflows = await this.#world.run(
         build.Workflows.start({ runtime, store, definitions, ...WORKER_OPTIONS }),

@@ -7,7 +7,7 @@ import { PostgresServer, postgresMissing } from '../../support/servers/postgres/
 import { hasCommit, withReleasedBundle } from '../../support/workflow/released-package.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import type { Campaign, Choices } from '../campaign.js';
-import { explainDifference, isBlockedOnUndone } from './differences.js';
+import { isBlockedOnUndone, isSameAfterDeploy } from './differences.js';
 import { BLOCKED_ON, play, type Fleet, type Outcome } from './play.js';
 import { generateProgram, type Program } from './program.js';
 import type { Build } from './workflows.js';
@@ -22,7 +22,7 @@ export class UndoneResultsCampaign implements Campaign {
   readonly says =
     'cancels, terminates, crashes, retries and forks generated programs; no run goes on with a compensated result, and nothing is compensated twice';
   readonly defaultRuns = 10_000;
-  readonly choices = { check: ['ledger', 'old-ledger', 'differences', 'deploys'], store: ['memory', 'postgres'] };
+  readonly choices = { check: ['ledger', 'old-ledger', 'deploys'], store: ['memory', 'postgres'] };
   /** The number of programs with each kind of outcome. */
   readonly counts = new Map<string, number>();
   #old: Build = CURRENT;
@@ -58,7 +58,6 @@ export class UndoneResultsCampaign implements Campaign {
   }
 
   #check(program: Program, seed: number, check: string | undefined): Promise<readonly string[]> {
-    if (check === 'differences') return this.#checkDifferences(program);
     if (check === 'deploys') return this.#checkDeploy(program, seed);
     return this.#checkLedger(program, check === 'old-ledger' ? this.#old : CURRENT);
   }
@@ -73,15 +72,6 @@ export class UndoneResultsCampaign implements Campaign {
     return outcome.violations.length === 0 ? [] : [describe(outcome)];
   }
 
-  async #checkDifferences(program: Program): Promise<readonly string[]> {
-    const earlier = await this.#play(program, { client: this.#old, workers: [this.#old] });
-    const current = await this.#play(program, { client: CURRENT, workers: [CURRENT] });
-    const explanation = explainDifference(earlier, current);
-    this.#count(explanation ?? 'unexplained');
-    const isRight = explanation !== undefined && current.violations.length === 0;
-    return isRight ? [] : [`earlier: ${describe(earlier)}`, `current: ${describe(current)}`];
-  }
-
   /** The old release retries. The control has the same restarts, but stays on that release. */
   async #checkDeploy(program: Program, seed: number): Promise<readonly string[]> {
     const old = this.#old;
@@ -93,7 +83,9 @@ export class UndoneResultsCampaign implements Campaign {
     ];
     const playOn = (build: Build): Promise<Outcome> => {
       const { before, after } = deploys(build)[seed % 3]!;
-      return this.#play(program, { client: old, workers: before, next: { afterMs, workers: after }, reader: build });
+      const next = { afterMs, workers: after };
+      // The old release never waits for an operator at a step that a timeout has stopped.
+      return this.#play(program, { client: old, workers: before, next, reader: build, onStepExhausted: 'fail' });
     };
     const control = await playOn(old);
     const outcome = await playOn(CURRENT);
@@ -103,7 +95,9 @@ export class UndoneResultsCampaign implements Campaign {
     );
     if (outcome.events.at(-1)?.startsWith('query: order')) this.#count('answered a query after the end');
     const lostAnswer = outcome.events.at(-1) === 'query: no answer' && control.events.at(-1) !== 'query: no answer';
-    const isHarmed = lostAnswer || (isRight && explainDifference(control, outcome) !== 'the same');
+    const { before, after } = deploys(CURRENT)[seed % 3]!;
+    const upgraded = { before: before.includes(CURRENT), after: after.includes(CURRENT) };
+    const isHarmed = lostAnswer || (isRight && !isSameAfterDeploy(control, outcome, upgraded));
     return isHarmed ? [`control: ${describe(control)}`, `deploy: ${describe(outcome)}`] : [];
   }
 

@@ -14,13 +14,14 @@ export interface Deployment {
   readonly isFixed: boolean;
   readonly ledger: Ledger;
   readonly pause: (ms: number) => Promise<void>;
+  readonly onStepExhausted?: 'fail' | undefined;
 }
 
 const Child = z.object({ body: z.json() });
 
 export function defineProgram(body: Part, deployment: Deployment): WorkflowsOptions['definitions'] {
   const { defineWorkflow, topic } = deployment.build;
-  const common = { version: 1, publishes: [topic('news')] };
+  const common = { version: 1, publishes: [topic('news')], onStepExhausted: deployment.onStepExhausted };
   return [
     defineWorkflow({
       ...common,
