@@ -166,6 +166,8 @@ async function play(
   // The provider answers in the end, so a stuck run must settle its charges once it is resumed.
   for (let round = 0; round < 5; round++) {
     await fleet.advanceBy(minutes(1));
+    // A resumed order may send its first request only now, which crashes the service.
+    await restartIfDown(crashing);
     for (const { name, id } of await fleet.workflows.list({ status: 'stuck' })) await fleet.workflows.resume(name, id);
   }
   await fleet.advanceBy(minutes(1));
