@@ -37,11 +37,17 @@ export const purchase = defineWorkflow({
     ),
 });
 
-/** Its retry keeps the due time of the sleep, which is over when the second process starts. */
+/**
+ * Its stored retry keeps the due time of the sleep, which is over when the second process starts. Since 2.0, a new retry
+ * restarts the sleep, so the run that the second process retries gets a short one.
+ */
 export const trial = defineWorkflow({
   ...plain,
   name: 'trial',
-  run: (flow) => flow.sleep('free period', minutes(90)).then(() => ran(`trial ${flow.id} ended`)),
+  async run(flow) {
+    await flow.sleep('free period', !writing && flow.id === 'of terminated' ? 100 : minutes(90));
+    return ran(`trial ${flow.id} ended`);
+  },
 });
 
 /** It is terminated together with its child. */
