@@ -53,10 +53,11 @@ async function repairAll(fleet: TestFleet, filter: BulkFilter = {}, action: 'ret
 }
 
 async function replay(fleet: TestFleet, options: Partial<ReplayOptions> = {}) {
-  await fleet.operate((config, transport) =>
+  const result = await fleet.operate((config, transport) =>
     new Messages({ ...config, transport }).replay({ handler: 'charge', since: new Date(0), ...options }),
   );
   await fleet.advanceBy(seconds(10));
+  return result;
 }
 
 describe('correct wrong charges', () => {
@@ -280,17 +281,17 @@ describe('a replay without "again"', () => {
   });
 
   it.each([
-    { name: 'charges a recent order once', ageMs: hours(1), charges: 1 },
-    { name: 'charges an older order again', ageMs: days(2), charges: 2 },
-  ])('$name, if idempotency records last a day', async ({ ageMs, charges }) => {
+    { name: 'suppresses a recent order', ageMs: hours(1), counts: { suppressed: ORDERS.length, skipped: 0 } },
+    { name: 'skips an older order', ageMs: days(2), counts: { suppressed: 0, skipped: ORDERS.length } },
+  ])('$name, if idempotency records last a day', async ({ ageMs, counts }) => {
     const charged: string[] = [];
     const fleet = await startFleet(billing(collectInto(charged), { idempotent: once(days(1)) }));
     await placeOrders(fleet);
     await fleet.advanceBy(ageMs);
 
-    await replay(fleet);
+    expect(await replay(fleet)).toMatchObject(counts);
 
-    expect(charged).toHaveLength(ORDERS.length * charges);
+    expect(charged).toHaveLength(ORDERS.length);
   });
 });
 
