@@ -1,6 +1,6 @@
 // docs/guides/workflow-versioning.md: each kind of change is rolled out, stopped halfway and rolled back.
 import { hours, minutes, seconds, skip, topic } from 'pulsework';
-import type { FleetRelease, TestFleet } from 'pulsework/testing';
+import type { FleetRelease, TestFleet, TestFleetOptions } from 'pulsework/testing';
 import {
   defineWorkflow,
   memoryWorkflowStore,
@@ -140,11 +140,11 @@ const CHANGES: Record<string, Change> = {
 
 const COURSES = ['rolled out', 'stopped halfway', 'rolled back'] as const;
 
-async function deployWithOrders(change: Change, course: (typeof COURSES)[number]) {
+async function deployWithOrders(change: Change, course: (typeof COURSES)[number], options?: TestFleetOptions) {
   const { before, after, needsNewRelease } = change;
   const { start = (fleet, id, index) => workerFor(fleet, index).start('order', { id, input: {} }) } = change;
   const { pay = (fleet, id, index) => workerFor(fleet, index + 1).signal('order', id, 'paid') } = change;
-  const fleet = await startFleet(before);
+  const fleet = await startFleet(before, options);
   const orders = ids('order', 12);
   for (const [index, id] of orders.entries()) {
     if (index === 3) await fleet.deploy(after, { workers: 1 });
@@ -192,21 +192,48 @@ test.each(COURSES)('a schedule with a new input runs every tick when %s', async 
   expect(await results(fleet)).toEqual(Array.from({ length: 10 }, () => 'right'));
 });
 
-describe('a patch that no definition declares', () => {
+describe('a patch that a run took without a declaration', () => {
+  /** Stores each patch as release 1.9.0 does for a definition without `patches`. */
+  function storeWithoutDeclarations() {
+    const store = memoryWorkflowStore();
+    const write = store.write.bind(store);
+    store.write = (key, change) => {
+      const entries = change.entries.map((entry) =>
+        'declared' in entry && entry.declared === 'current' ? { ...entry, declared: undefined } : entry,
+      );
+      return write(key, { ...change, entries });
+    };
+    return store;
+  }
+
   test('stays with the live workers that know it', () =>
     deployWithOrders(
-      { before: running(billing(() => 100)), after: running(billing(patchedPrice)) },
+      { before: running(billing(() => 100)), after: running(billing(patchedPrice, current)) },
       'stopped halfway',
+      { workflowStore: storeWithoutDeclarations() },
     ));
 
-  test('can still be removed', async () => {
-    const fleet = await startFleet(running(billing(patchedPrice)));
+  test('can be removed once it is listed as retired', async () => {
+    const fleet = await startFleet(running(billing(patchedPrice, current)), {
+      workflowStore: storeWithoutDeclarations(),
+    });
     await fleet.workflows.start('order', { id: 'a', input: {} });
-    await fleet.deploy(running(billing(() => 200)));
+    await fleet.deploy(running(billing(() => 200, { patches: { retired: ['price'] } })));
     await fleet.workflows.signal('order', 'a', 'paid');
     await fleet.advanceBy(seconds(75));
     expect(await results(fleet)).toEqual(['right']);
   });
+});
+
+test('a patch that no definition lists blocks a new run until a deploy lists it', async () => {
+  const fleet = await startFleet(running(billing(patchedPrice)));
+  await fleet.workflows.start('order', { id: 'a', input: {} });
+  await fleet.workflows.signal('order', 'a', 'paid');
+  await fleet.advanceBy(seconds(15));
+  expect(await results(fleet)).toEqual(['blocked']);
+  await fleet.deploy(running(billing(patchedPrice, current)));
+  await fleet.advanceBy(seconds(15));
+  expect(await results(fleet)).toEqual(['right']);
 });
 
 test('a run that no worker can execute is reported, and can be terminated', async () => {
