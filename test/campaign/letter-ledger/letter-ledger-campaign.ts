@@ -83,8 +83,10 @@ class Operator {
     if (!isComplete) return;
     this.#expect('the exported letters', (exported.json() as DeadLetter[]).map(numberOf), selected);
     this.#exports.push(exported.stdout);
-    const preview = await this.#change(['purge', ...args, '--dry-run']);
-    const { completed } = await this.#change(['purge', ...args]);
+    const isUnfiltered = args.length === 0 || args[0] === '--limit';
+    const purge = ['purge', ...args, ...(isUnfiltered ? ['--all'] : [])];
+    const preview = await this.#change([...purge, '--dry-run']);
+    const { completed } = await this.#change(purge);
     this.#expect('the previewed and purged counts', [preview.selected, completed], [selected.length, selected.length]);
     this.#setStored(selected, false);
     totals.purged += completed;
