@@ -91,6 +91,8 @@ it('the guard and the injected tenant work under `pulsework run`, in a redrive a
   expect(redriven.match(/dead-lettered: the message has no tenant/g)).toHaveLength(rejections);
   expect(runsIn(redriven)).toEqual([]);
 
+  // A replay leaves out a message that has a dead letter.
+  await pulsework('dead-letters', 'purge', '--all', '--yes');
   const replayed = await pulsework('replay', '--handler', 'Desk@commands', '--since', '1h', '--yes', '--json').catch(
     failureOf,
   );
