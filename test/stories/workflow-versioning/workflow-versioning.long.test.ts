@@ -11,6 +11,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
+import { createPatchEntry } from '../../../src/core/records/workflow-journal.js';
 import { ids, running, startFleet } from '../support/story.js';
 
 const order = (run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, options: Partial<WorkflowOptions> = {}) =>
@@ -199,7 +200,9 @@ describe('a patch that a run took without a declaration', () => {
     const write = store.write.bind(store);
     store.write = (key, change) => {
       const entries = change.entries.map((entry) =>
-        'declared' in entry && entry.declared === 'current' ? { ...entry, declared: undefined } : entry,
+        'declared' in entry && entry.declared === 'current'
+          ? createPatchEntry(entry.name, entry.turn!, entry.atMs)
+          : entry,
       );
       return write(key, { ...change, entries });
     };
