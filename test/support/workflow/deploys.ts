@@ -46,10 +46,7 @@ export class Deployed {
   }
 
   async retry(options?: Parameters<ExtendedHandle['retry']>[0]): Promise<void> {
-    const retrying = this.handle.retry(options);
-    // After a refusal, the clock must have stopped before the test advances it again.
-    await Promise.all([retrying.catch(() => undefined), this.#fleet.advanceBy(500)]);
-    await retrying;
+    await this.#fleet.during(this.handle.retry(options), 500);
   }
 
   /** Returns the result after `ms`, or else the status and the error. */

@@ -59,6 +59,12 @@ export class VirtualFleet {
     }
   }
 
+  /** Advances by `ms` during a call. A rejection waits for that too, because two advances would outrun a store call. */
+  async during<T>(call: Promise<T>, ms: number): Promise<T> {
+    await Promise.all([call.catch(ignore), this.advanceBy(ms)]);
+    return call;
+  }
+
   /** Resolves after `ms` of virtual time, like the work of a step. */
   pause(ms: number): Promise<void> {
     return new Promise((resolve) => void this.clock.setTimer(ms, resolve));

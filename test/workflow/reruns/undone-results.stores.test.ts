@@ -26,7 +26,7 @@ async function startOrder(fleet: VirtualFleet, code: Code, firstMs = minutes(1))
   await fleet.advanceBy(firstMs);
   const act = async (call: Promise<unknown>, ms = minutes(1), id = 'A') => {
     shop.ledger.length = 0;
-    await Promise.all([call, fleet.advanceBy(ms)]);
+    await fleet.during(call, ms);
     return [(await workflows.describe('order', id))?.status, ...shop.ledger];
   };
   return {

@@ -9,8 +9,7 @@ import { storeWith } from '../../support/workflow/store-with.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 
-const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> =>
-  Promise.all([call, fleet.advanceBy(seconds(1))]).then(([value]) => value);
+const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> => fleet.during(call, seconds(1));
 
 const wait = define('wait', (flow) => flow.signal('go'));
 const START = { id: '1', input: null };

@@ -10,8 +10,7 @@ import { codeOf } from '../../support/workflow/ledger-workflow.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 
-const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> =>
-  Promise.all([call, fleet.advanceBy(seconds(1))]).then(([value]) => value);
+const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> => fleet.during(call, seconds(1));
 
 async function replace(fleet: VirtualFleet, handle: ExtendedHandle): Promise<void> {
   await fleet.advanceBy(100);
