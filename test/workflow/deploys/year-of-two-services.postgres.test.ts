@@ -169,7 +169,8 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
   }
   await store.close();
   for (const { handled } of services) expect(handled).toEqual(Array.from({ length: DEPLOYS }, (_, n) => n));
-  expect(errors).toEqual([]);
+  // The early signal of each service has expired.
+  expect(errors).toEqual(services.map(() => 'delivery dead-lettered'));
 }
 
 test('after a year on SQLite, only the records of live schedules and limits remain', { timeout: 300_000 }, async () => {
