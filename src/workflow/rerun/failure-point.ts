@@ -18,6 +18,8 @@ export interface FailurePoint {
   readonly index: number;
   /** The numbers of the commands whose failure or timeout ended the run. */
   readonly causes: readonly number[];
+  /** Whether the error leads to no operation, so that the history does not show where the code threw it. */
+  readonly isOwnError?: boolean | undefined;
   /** Set by `from`. This command and all later ones run again. */
   readonly firstRerunCommand?: number | undefined;
 }
@@ -63,7 +65,9 @@ function pointOfError({ record, journal }: Run): FailurePoint {
   // The error of a waiting rollback is its question, which the code has not thrown.
   const thrown = question === undefined ? record.error : undefined;
   const causes = recordedCauses ?? findQuotedFailures(thrown, journal);
-  const last = results.findLast(({ at }) => causes.includes(at)) ?? results.at(-1);
+  const cause = results.findLast(({ at }) => causes.includes(at));
+  // A step that was stopped may finish long after the error.
+  const last = cause ?? results.findLast(({ isStopped }) => isStopped !== true) ?? results.at(-1);
   // A run that was stuck in its compensations had already failed.
   const wasCompensating =
     !journal.some(({ kind }) => kind === 'cancelled') &&
@@ -71,7 +75,7 @@ function pointOfError({ record, journal }: Run): FailurePoint {
   if ((record.status !== 'failed' && !wasCompensating) || last === undefined) {
     return { index: Infinity, causes: [] };
   }
-  return { index: journal.indexOf(last), causes: [...causes, last.at] };
+  return { index: journal.indexOf(last), causes: [...causes, last.at], isOwnError: cause === undefined };
 }
 
 function wasCancelledByScope(entry: JournalEntry): boolean {

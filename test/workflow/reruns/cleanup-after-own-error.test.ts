@@ -2,22 +2,24 @@
 // in a `finally` block after it.
 import { minutes } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
-import type { RetryWorkflowOptions } from 'pulsework/workflow';
+import type { ExtendedFlow, RetryWorkflowOptions } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { define, withCleanup } from '../../support/workflow/fleet-tools.js';
 import { PayingShop } from '../../support/workflow/paying-shop.js';
 
-async function fixedOrder(onCancel?: 'finish') {
-  const shop = new PayingShop();
-  const order = define('order', async (flow) => {
-    const ship = async () => {
-      if (!shop.isFixed) throw flow.failure('unknown country');
-      await shop.work(flow, 'ship');
-    };
-    await shop.work(flow, 'lock');
-    await withCleanup(ship(), () => shop.work(flow, 'unlock', onCancel && { onCancel }));
-  });
-  const test = await testWorkflow(order);
+async function ship(flow: ExtendedFlow, shop: PayingShop): Promise<void> {
+  if (!shop.isFixed) throw flow.failure('unknown country');
+  await shop.work(flow, 'ship');
+}
+
+async function shipUnderLock(flow: ExtendedFlow, shop: PayingShop, onCancel?: 'finish'): Promise<void> {
+  await shop.work(flow, 'lock');
+  await withCleanup(ship(flow, shop), () => shop.work(flow, 'unlock', onCancel && { onCancel }));
+}
+
+async function fixedOrder(run: (flow: ExtendedFlow, shop: PayingShop) => Promise<unknown>) {
+  const shop: PayingShop = new PayingShop((ms) => new Promise((resolve) => void test.clock.setTimer(ms, resolve)));
+  const test = await testWorkflow(define('order', (flow) => run(flow, shop)));
   onTestFinished(() => test.close());
   await test.start('order', { id: 'A', input: null });
   await test.advanceBy(minutes(1));
@@ -33,7 +35,7 @@ async function fixedOrder(onCancel?: 'finish') {
 const REPEATED = ['lock 1', 'unlock 1', 'lock 2', 'ship 1', 'unlock 2'];
 
 it('a retry is refused if the last step is marked as a cleanup', async () => {
-  const { shop, retry } = await fixedOrder('finish');
+  const { shop, retry } = await fixedOrder((flow, seller) => shipUnderLock(flow, seller, 'finish'));
 
   await expect(retry()).rejects.toThrow('may still stand: step "unlock" has finished. To do that work');
   await expect(retry({ keepFinished: true })).rejects.toThrow('step "unlock" has finished');
@@ -42,7 +44,7 @@ it('a retry is refused if the last step is marked as a cleanup', async () => {
 });
 
 it('a retry blocks at any other cleanup, and the next one is refused instead of shipping without the lock', async () => {
-  const { test, shop, retry } = await fixedOrder();
+  const { test, shop, retry } = await fixedOrder(shipUnderLock);
   const blocked = await retry();
   await test.workflows.terminate('order', 'A');
   await test.advanceBy(minutes(1));
@@ -51,4 +53,37 @@ it('a retry blocks at any other cleanup, and the next one is refused instead of 
   expect(blocked).toMatchObject({ status: 'blocked', error: { message: expect.stringContaining('"finally" block') } });
   expect(await retry({ from: 'lock' })).toMatchObject({ status: 'completed' });
   expect(shop.ledger).toEqual(REPEATED);
+});
+
+it.each(['finish', undefined] as const)(
+  'the retry after a block is also refused if another branch outlived the cleanup (onCancel: %s)',
+  async (onCancel) => {
+    const { test, shop, retry } = await fixedOrder(async (flow, seller) => {
+      const branches = [shipUnderLock(flow, seller, onCancel), seller.pay(flow, 'charge', { seconds: 5 })];
+      await Promise.allSettled(branches);
+      await Promise.all(branches);
+    });
+    expect(await retry()).toMatchObject({ status: 'blocked' });
+    await test.workflows.terminate('order', 'A');
+    await test.advanceBy(minutes(1));
+
+    await expect(retry()).rejects.toThrow('may still stand: step "unlock" belongs to an earlier run');
+    expect(await retry({ from: 'lock' })).toMatchObject({ status: 'completed' });
+    expect(shop.ledger.filter((line) => !line.includes('charge'))).toEqual(REPEATED);
+    expect(shop.ledger.filter((line) => line.includes('charge'))).toEqual(['charge 1', 'refund charge 1', 'charge 2']);
+  },
+);
+
+it('a stopped step that finishes after the rollback of its scope is not taken for the point of failure', async () => {
+  const { shop, retry } = await fixedOrder((flow, seller) =>
+    flow.scope('fulfil', () =>
+      flow.all([
+        seller.pay(flow, 'charge', { seconds: 1 }).then(() => ship(flow, seller)),
+        seller.work(flow, 'pack', { seconds: 5 }),
+      ]),
+    ),
+  );
+
+  expect(await retry()).toMatchObject({ status: 'completed' });
+  expect(shop.ledger).toEqual(['charge 1', 'refund charge 1', 'pack 1', 'charge 2', 'ship 1']);
 });
