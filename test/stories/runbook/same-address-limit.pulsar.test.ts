@@ -5,7 +5,7 @@ import { testWithBroker } from '../../support/servers/real-pulsar/integration-te
 import { MailService, mails } from '../support/mail-service.js';
 import { ids } from '../support/story.js';
 
-const test = testWithBroker({ proxies: 0, settings: { maxSameAddressConsumersPerTopic: 3 } });
+const test = testWithBroker({ proxies: 0, settings: { maxSameAddressConsumersPerTopic: 2 } });
 const MAILS = ids('mail', 6);
 
 test('`retries run` copies nothing if its host has no room for the lock', { timeout: 400_000 }, async ({ broker }) => {
