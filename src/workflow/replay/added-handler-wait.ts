@@ -10,6 +10,7 @@ interface WaitHost {
   readonly promises: PromiseScope;
   readonly commands: readonly unknown[];
   readonly recordedCommands: readonly CommandEntry[];
+  readonly acceptsWaits: boolean;
 }
 
 export class AddedHandlerWait {
@@ -20,9 +21,9 @@ export class AddedHandlerWait {
     this.#host = host;
   }
 
-  /** Returns undefined if the wait may be issued now. */
+  /** Returns undefined if the wait may be issued now. A wait that a stop rejects needs no place in the journal. */
   awaitPlace(): Promise<void> | undefined {
-    if (this.#hasPlace) return undefined;
+    if (this.#hasPlace || !this.#host.acceptsWaits) return undefined;
     const place = this.#host.promises.leaf(
       () => deferred<undefined>(),
       ({ promise }) => promise,
@@ -37,7 +38,11 @@ export class AddedHandlerWait {
   }
 
   get #hasPlace(): boolean {
-    const next = this.#host.recordedCommands[this.#host.commands.length];
+    const { commands, recordedCommands } = this.#host;
+    let at = commands.length;
+    // Old journals record a patch as a command, which the next command skips if the patch is retired.
+    while (recordedCommands[at]?.command === 'patched') at += 1;
+    const next = recordedCommands[at];
     return next === undefined || next.name === HANDLER_WAIT_NAME;
   }
 }

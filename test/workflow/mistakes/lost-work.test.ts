@@ -3,8 +3,9 @@ import { minutes, poison, seconds } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
+import { deferred } from '../../../src/core/base/waits.js';
 import { running } from '../../stories/support/story.js';
-import { startOrder, workflow } from '../sagas/saga-kit.js';
+import { Shop, startOrder, workflow } from '../sagas/saga-kit.js';
 import { chargedOrder, expectKitToFail, type Ending } from './blocked-order.js';
 
 describe('a failure that nothing awaits', () => {
@@ -137,4 +138,22 @@ describe('a signal handler that is still running', () => {
 
     expect((await handle().describe())?.result).toBe('renewed');
   });
+});
+
+it('a run replays whose cancellation has rejected its handlersFinished()', async () => {
+  const shop = new Shop();
+  const packed = deferred<null>();
+  const { handle, statusAfter, replay } = await startOrder(
+    workflow('order', async (flow) => {
+      await shop.book(flow, 'charge');
+      await flow.step('pack', () => packed.promise);
+      await flow.handlersFinished();
+    }),
+  );
+  await handle().cancel();
+  await statusAfter(seconds(5));
+  packed.resolve(null);
+
+  expect([await statusAfter(), shop.effects]).toEqual(['cancelled', ['charge', 'undo charge']]);
+  await expect(replay()).resolves.not.toThrow();
 });
