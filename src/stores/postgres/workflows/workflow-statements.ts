@@ -205,7 +205,10 @@ export class WorkflowStatements {
     return { text, values: [toStorableText(record.name), firstWait, record.runStartedMs, toWorkflowIndexKey(record)] };
   }
 
-  /** Few signals have expired, so `OFFSET 0` keeps the planner from following `seq` through all the others. */
+  /**
+   * Few signals have expired. A null limit is no limit, but the planner cannot see its value, so it uses the index on
+   * `until_ms` even with stale statistics.
+   */
   listExpiredSignals({
     nowMs,
     afterSeq,
@@ -213,7 +216,8 @@ export class WorkflowStatements {
     maxBytes,
   }: Parameters<WorkflowStore['listExpiredSignals']>[0]): Statement {
     const candidates = `${this.#signalsTable} WHERE seq = ANY (ARRAY(
-      SELECT seq FROM (SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms OFFSET 0) expired
+      SELECT seq FROM (
+        SELECT seq FROM ${this.#signalsTable} WHERE until_ms <= $1 ORDER BY until_ms LIMIT (SELECT NULL::bigint)) expired
       WHERE seq > $2::bigint ORDER BY seq LIMIT $3::bigint))`;
     const text = `SELECT seq, key, event FROM (
       SELECT seq, key, event, sum(octet_length(event)) OVER (ORDER BY seq) AS bytes FROM ${candidates}) page
@@ -221,9 +225,11 @@ export class WorkflowStatements {
     return { text, values: [nowMs, afterSeq, limit, maxBytes ?? null] };
   }
 
+  /** The planner cannot see the length of the array, so it uses the index even with stale statistics. */
   deleteBufferedSignals(seqs: readonly number[]): Statement {
     const text = `DELETE FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(
-      SELECT seq FROM ${this.#signalsTable} WHERE seq = ANY ($1::bigint[]) FOR UPDATE SKIP LOCKED))`;
+      SELECT seq FROM ${this.#signalsTable} WHERE seq = ANY (ARRAY(SELECT unnest($1::bigint[])))
+      FOR UPDATE SKIP LOCKED))`;
     return { text, values: [seqs] };
   }
 
