@@ -54,8 +54,8 @@ export class IdentityWorld {
   }
 
   /** A program that has thrown may leave a compensation running, which needs time to end. */
-  close(): Promise<void> {
-    return this.settled(this.#runtime.close());
+  async close(): Promise<void> {
+    await this.settled(this.#runtime.close());
   }
 
   /** Advances the clock only as far as `work` needs it to. */
