@@ -65,7 +65,7 @@ export class CommandLock {
     await turn?.reader.close();
   }
 
-  async #openReaderUnlessBusy(partition: string): Promise<TopicReader | undefined> {
+  async #openReaderUnlessBusy(partition: string, isRepeat: boolean = false): Promise<TopicReader | undefined> {
     const { transport } = this.#inspection;
     if (transport.exclusiveReader === undefined) {
       throw new PulseworkError('NOT_SUPPORTED', `the ${transport.name} transport has no lock for this command`);
@@ -76,10 +76,11 @@ export class CommandLock {
       const fullLimit = fullLimitOf(error);
       if (fullLimit === undefined && !isConsumerBusy(error)) throw error;
       if (fullLimit === undefined || (await this.#hasHolder(partition))) return undefined;
+      // The holder may have left between the refusal and the look at the topic.
+      if (!isRepeat) return this.#openReaderUnlessBusy(partition, true);
       throw new PulseworkError(
         'ILLEGAL_STATE',
         `a limit of ${withoutPartition(partition)} leaves no room for the lock that keeps two commands from running a message twice; raise ${fullLimit}`,
-        { cause: error },
       );
     }
   }

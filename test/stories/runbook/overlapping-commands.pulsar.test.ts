@@ -115,10 +115,11 @@ test('two `retries run` take turns if the consumer limit has room for only one l
 });
 
 test('`retries run` waits for a lock whose holder fills the consumer limit', async ({ pulsar }) => {
-  const service = await withLimit(pulsar, 2, 0);
+  const service = await withLimit(pulsar, 3, 0);
   const { serviceUrl, adminUrl } = pulsar.address;
   const holder = closedAfterTest(wire({ serviceUrl }));
   const lock = await holder.exclusiveReader(service.fullName(RETRIES), 'retries-mailer');
+  const reader = await holder.exclusiveReader(service.fullName(RETRIES), 'other');
   const transport = closedAfterTest(wire({ serviceUrl, adminUrl }));
   const attempts = vi.spyOn(transport, 'exclusiveReader');
   const onProgress = vi.fn();
@@ -126,6 +127,7 @@ test('`retries run` waits for a lock whose holder fills the consumer limit', asy
   const running = new Messages({ ...service.config, transport }).retryNow({ handler: 'mail', onProgress });
   await Promise.race([running, expect.poll(() => attempts.mock.calls.length).toBeGreaterThanOrEqual(3)]);
   expect(onProgress).not.toHaveBeenCalledWith(1);
+  await reader.close();
   await lock.close();
 
   expect(await running).toMatchObject({ total: MAILS.length, isComplete: true });
@@ -159,7 +161,7 @@ test("`retries run` reports a topic's full consumer limit, and waits for no othe
 
   const { stderr } = await service.run('retries run mail --yes', { code: 1 });
 
-  expect(stderr).toContain('Topic reached max consumers limit');
+  expect(stderr).toMatch(/leaves no room for the lock.*raise maxConsumersPerTopic/);
   expect(await service.backlog(RETRIES)).toBe(MAILS.length);
 });
 
