@@ -90,7 +90,7 @@ describe('the cancellation of a failed run', () => {
   it("counts if another workflow sends it, but not if the cleanup of the run's parent does", async () => {
     const checkout = define('checkout', async (flow) => {
       const child = await flow.startChild(order, null, { id: flow.id });
-      return withCleanup(child.result(), () => child.cancel());
+      return withCleanup(flow.sleep('wait', 100), () => child.cancel());
     });
     const revocation = define('revocation', (flow) => flow.handle(order, flow.id).cancel());
     const fleet = await startFleet(running(order, checkout, revocation), { workers: 1 });
