@@ -176,7 +176,10 @@ export function parseInboxEvents(text: unknown): readonly InboxEvent[] {
   return parseInbox(text).inbox;
 }
 
-function toInboxEvent(seq: number, { longKey: _longKey, ...event }: StoredEvent): InboxEvent {
+/** Every read of an inbox comes here, so only the rare event with a long key is copied. */
+function toInboxEvent(seq: number, stored: StoredEvent): InboxEvent {
+  if (stored.longKey === undefined) return Object.assign(stored, { seq });
+  const { longKey: _longKey, ...event } = stored;
   return Object.assign(event, { seq });
 }
 
