@@ -77,7 +77,7 @@ describe('a replay', () => {
     return { ...world, run: () => world.fleet.workflows.describe('pay', 'a') };
   }
 
-  it('that replaces a cancelled run names the replay that cancels the new one', async () => {
+  it('names the replay that cancels the new run, if it replaces a cancelled one', async () => {
     const { replay, run } = await cancelledRun();
 
     expect(await replay(STARTS)).toMatchObject({
@@ -89,7 +89,7 @@ describe('a replay', () => {
     expect(await run()).toMatchObject({ status: 'cancelled', input: bill('a') });
   });
 
-  it('of a cancellation that has had its effect changes nothing', async () => {
+  it('changes nothing if its cancellation has had its effect', async () => {
     const { replay } = await cancelledRun();
 
     expect(await replay({ handler: SIGNALS.handler })).toMatchObject({ selected: 1, suppressed: 1, failed: 0 });

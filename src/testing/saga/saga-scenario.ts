@@ -4,7 +4,7 @@ import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { ScenarioResult } from '../workflow/scenario-run.js';
 import { checkScenario, type CrashScenario } from '../workflow/scenario.js';
 
-/** A saga with its fake providers. Create it anew for each run, so that their state does not carry over. */
+/** A saga with its fake providers. Create a new one for each run, so that their state does not carry over. */
 export interface SagaScenario extends CrashScenario {
   /**
    * Throws if the fakes hold something wrong after a run. Only the fakes can show that a repeated step or compensation

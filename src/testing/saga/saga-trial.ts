@@ -84,7 +84,7 @@ export class SagaTrial {
     const { steps, missedFaults } = this.#injector;
     if (steps.length === 0) return ['no step ran, so there is nothing to check'];
     return missedFaults.map(
-      ({ step }) => `${step.label} did not run this time; create the fakes anew for each run, and use fixed ids`,
+      ({ step }) => `${step.label} did not run this time; create new fakes for each run, and use fixed ids`,
     );
   }
 

@@ -16,7 +16,7 @@ export type CrashEvent = { readonly afterMs: number; readonly workflow: Workflow
   | { readonly cancel: true }
 );
 
-/** A scenario to test. Create it anew for each run, so that side effects do not carry over. */
+/** A scenario to test. Create a new one for each run, so that side effects do not carry over. */
 export interface CrashScenario {
   /** The workflows that each simulated process runs. */
   readonly definitions: readonly DefinitionOrClass[];

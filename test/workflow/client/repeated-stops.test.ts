@@ -72,7 +72,7 @@ describe('a second cancellation', () => {
     expect(await statusOf('loan')).toBe('cancelled');
   });
 
-  it('that belongs to a replacement lets the cleanup finish, and only the last start runs', async () => {
+  it('lets the cleanup finish if it belongs to a replacement, and only the last start runs', async () => {
     const { api, loan, ledger, after } = await deploy();
     await after(api.start(loan, { id: 'a', input: 'ann' }));
 

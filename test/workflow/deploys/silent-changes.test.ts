@@ -174,12 +174,12 @@ describe('a patch', () => {
     expect(await test.result('order', 'A')).toBe(500);
   });
 
-  it('that is not listed fails the rehearsal of a run that would take it', async () => {
+  it('fails the rehearsal of a run that would take it, if it is not listed', async () => {
     const buggy = order(() => Promise.reject(new TypeError('a bug')));
     expect((await rehearsed(buggy, order(sale))).text).toMatch(/would stay blocked.*"sale"\) is not declared/);
   });
 
-  it('that a definition has dropped stops the runs that took it', async () => {
+  it('stops the runs that took it, if a definition has dropped it', async () => {
     const test = await started(order((flow, input) => sale(flow, input).then(() => approve(flow, input)), listed));
     await test.restart(order(approve));
     await test.signal('order', 'A', 'approved');

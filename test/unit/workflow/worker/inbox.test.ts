@@ -152,7 +152,7 @@ describe('a cancellation', () => {
     expect([await worker.status(), (await worker.read()).inbox]).toEqual(['running', []]);
   });
 
-  it('that is forced stays in the inbox during the cleanup of an earlier one', async () => {
+  it('stays in the inbox during the cleanup of an earlier one, if it is forced', async () => {
     const worker = await activated((flow, work) => flow.signal('go').catch(() => work('cleanup')));
     await worker.send(CANCEL);
 
