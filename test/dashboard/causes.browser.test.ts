@@ -33,7 +33,7 @@ it('an operator filters for a failing step, reads its error, and queries and pau
 
   for (const label of ['Pause', 'Unpause', 'Pause']) {
     await expect
-      .poll(() => page.getByRole('button', { name: /^(Pause|Continue)$/ }).allInnerTexts(), WAIT)
+      .poll(() => page.getByRole('button', { name: /^(Pause|Unpause)$/ }).allInnerTexts(), WAIT)
       .toEqual([label]);
     await click(label);
   }
