@@ -1,8 +1,9 @@
 // Buttons that change something, their confirmation dialogs, and the messages that report the result.
 import type { ComponentChildren, VNode } from 'preact';
-import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useCallback, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { messageOf } from './api.js';
 import { Notice, type Tone } from './layout.js';
+import { BlockConfirmation } from './preview.js';
 import { useSession } from './session.js';
 import { Store, useStore } from './store.js';
 
@@ -108,13 +109,34 @@ interface DialogProps {
   readonly children?: ComponentChildren;
 }
 
-/** A modal form. The focus starts on its first field or on Close, so a stray Enter confirms nothing. */
+/**
+ * The browser focuses the first control and scrolls to it, past any warning. The focus stays there only if it is a field
+ * that needs no scrolling. Otherwise it goes to the title, where a stray Enter confirms nothing.
+ */
+function openAtTop(dialog: HTMLDialogElement | null): void {
+  if (dialog === null) return;
+  dialog.showModal();
+  const isOnField = document.activeElement?.matches('input:not([type=checkbox]), textarea, select') ?? false;
+  if (isOnField && dialog.scrollTop === 0) return;
+  const title = dialog.querySelector('h2');
+  title?.setAttribute('tabindex', '-1');
+  title?.focus();
+  dialog.scrollTop = 0;
+}
+
+/** A modal form. It cannot be confirmed while a `Preview` among its children is loading. */
 export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose, children }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   const [error, setError] = useState<string>();
   const [busy, start] = useTask((message) => (dialog.current?.open ? setError(message) : toast(message, 'bad')));
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const [blockCount, setBlockCount] = useState(0);
+  const block = useCallback(() => {
+    setBlockCount((count) => count + 1);
+    return () => setBlockCount((count) => count - 1);
+  }, []);
+  const isDisabled = disabled === true || blockCount > 0;
+  useLayoutEffect(() => openAtTop(dialog.current), []);
   // The native close event comes a frame later, when the user may already have reopened the dialog.
   const close = (): void => {
     if (dialog.current === null) return;
@@ -134,13 +156,13 @@ export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose
     <dialog ref={dialog} aria-labelledby={titleId} onCancel={close}>
       <form class="stack" onSubmit={submit}>
         <h2 id={titleId}>{title}</h2>
-        {children}
+        <BlockConfirmation.Provider value={block}>{children}</BlockConfirmation.Provider>
         {error !== undefined && <Notice tone="bad">{error}</Notice>}
         <div class="row dialog-buttons">
           <button type="button" onClick={close}>
             Close
           </button>
-          <button type="submit" class={kind ?? 'primary'} disabled={disabled} aria-disabled={busy}>
+          <button type="submit" class={kind ?? 'primary'} disabled={isDisabled} aria-disabled={busy}>
             {confirmLabel}
           </button>
         </div>
