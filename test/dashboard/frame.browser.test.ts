@@ -48,6 +48,23 @@ it('the dashboard signs in from a link under a path prefix, removes the token fr
   await heading(page, 'Page not found');
 });
 
+it('an old sign-in link does not replace a valid token, and a new link replaces an old one', async (context) => {
+  const { plugin } = await startWorker({ token: TOKEN });
+  const page = await browser.open(context, { signInUrl: plugin.url }, '/');
+  const storedToken = () => page.evaluate(`localStorage['pulsework-token:/']`);
+  await page.goto(`${plugin.url!}#token=of-an-earlier-process`);
+  await page.getByText('The token was rejected').waitFor();
+  await page.goto(plugin.signInUrl!);
+  await expect.poll(storedToken).toBe(TOKEN);
+
+  const tab = await page.context().newPage();
+  await tab.goto(`${plugin.url!}#token=of-an-earlier-process`);
+
+  await tab.getByText('That sign-in link is out of date').waitFor();
+  await heading(tab, 'Overview');
+  expect(await storedToken()).toBe(TOKEN);
+});
+
 it('the dashboard marks its data as stale while the server is unreachable, and recovers', async (context) => {
   const page = await browser.open(context, (await startWorker()).plugin);
   const handler = page.getByRole('link', { name: 'charge' }).first();

@@ -70,7 +70,7 @@ it('an operator releases one blocked key, skips the message of another, and paus
   const page = await browser.open(context, plugin, '/');
   await page.getByText('Nothing needs attention').waitFor();
   for (const id of ['alice-1', 'bob-1', 'bob-2']) await orders.publish(id, { key: id.slice(0, -2) });
-  await page.getByText('2 messages need manual intervention. Error: card declined').waitFor();
+  await page.getByText('2 messages need manual intervention. For example: card declined').waitFor();
   await page.getByRole('link', { name: 'charge: blocked' }).press('Enter');
 
   isBroken = false;

@@ -72,6 +72,16 @@ describe('a handler', () => {
       [{ oldestMs: 60_000 }],
     ],
     [
+      'has no age for a backlog of which the workers have timed no message',
+      { worker: workerFigures({ oldestWaitMs: 0, running: 0 }), backlog: 3 },
+      [{ count: 3, oldestMs: undefined }],
+    ],
+    [
+      'does not give its blocked messages the age of the healthy ones',
+      { worker: workerFigures({ oldestWaitMs: 4, running: 1, blocked: 3 }), backlog: 4 },
+      [{ count: 4, oldestMs: undefined }],
+    ],
+    [
       'has a row for its backlog if it is paused and has no worker',
       { pause, backlog: 3 },
       [{ count: 3, isPaused: true }],
