@@ -75,7 +75,17 @@ function pointOfError({ record, journal }: Run): FailurePoint {
   if ((record.status !== 'failed' && !wasCompensating) || last === undefined) {
     return { index: Infinity, causes: [] };
   }
-  return { index: journal.indexOf(last), causes: [...causes, last.at], isOwnError: cause === undefined };
+  const isOwnError = cause === undefined;
+  const cleanups = isOwnError ? findFinalCleanups(journal, commands) : [];
+  return { index: journal.indexOf(last), causes: [...causes, ...cleanups, last.at], isOwnError };
+}
+
+/** The cleanups after which the code started nothing. Their branch may have kept its error until the others ended. */
+function findFinalCleanups(journal: Run['journal'], commands: readonly CommandEntry[]): readonly number[] {
+  const lastStart = journal.findLastIndex((entry) => isCommandEntry(entry) && entry.command !== 'compensate');
+  return journal
+    .slice(lastStart + 1)
+    .flatMap((entry) => (entry.kind === 'completed' && commands[entry.at]?.isCleanup === true ? entry.at : []));
 }
 
 function wasCancelledByScope(entry: JournalEntry): boolean {

@@ -55,17 +55,40 @@ it('a retry blocks at any other cleanup, and the next one is refused instead of 
   expect(shop.ledger).toEqual(REPEATED);
 });
 
+async function joinAll(...branches: readonly Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(branches);
+  await Promise.all(branches);
+}
+
+it('a retry is refused if the code only waited for another branch after a marked cleanup', async () => {
+  const { shop, retry } = await fixedOrder((flow, seller) =>
+    joinAll(shipUnderLock(flow, seller, 'finish'), seller.pay(flow, 'charge', { seconds: 5 })),
+  );
+
+  await expect(retry()).rejects.toThrow('may still stand: step "unlock" has finished. To do that work');
+  await expect(retry({ keepFinished: true })).rejects.toThrow('step "unlock" has finished');
+  expect(await retry({ from: 'lock' })).toMatchObject({ status: 'completed' });
+  expect(shop.ledger.filter((line) => !line.includes('charge'))).toEqual(REPEATED);
+});
+
+/** Another branch starts a step after the cleanup, so the history does not show that the error came first. */
+async function terminatedAfterBlock(onCancel?: 'finish') {
+  const order = await fixedOrder((flow, seller) =>
+    joinAll(
+      shipUnderLock(flow, seller, onCancel),
+      flow.sleep('grace period', 2_000).then(() => seller.pay(flow, 'charge', { seconds: 5 })),
+    ),
+  );
+  expect(await order.retry()).toMatchObject({ status: 'blocked' });
+  await order.test.workflows.terminate('order', 'A');
+  await order.test.advanceBy(minutes(1));
+  return order;
+}
+
 it.each(['finish', undefined] as const)(
   'the retry after a block is also refused if another branch outlived the cleanup (onCancel: %s)',
   async (onCancel) => {
-    const { test, shop, retry } = await fixedOrder(async (flow, seller) => {
-      const branches = [shipUnderLock(flow, seller, onCancel), seller.pay(flow, 'charge', { seconds: 5 })];
-      await Promise.allSettled(branches);
-      await Promise.all(branches);
-    });
-    expect(await retry()).toMatchObject({ status: 'blocked' });
-    await test.workflows.terminate('order', 'A');
-    await test.advanceBy(minutes(1));
+    const { shop, retry } = await terminatedAfterBlock(onCancel);
 
     await expect(retry()).rejects.toThrow('may still stand: step "unlock" belongs to an earlier run');
     expect(await retry({ from: 'lock' })).toMatchObject({ status: 'completed' });
@@ -73,6 +96,14 @@ it.each(['finish', undefined] as const)(
     expect(shop.ledger.filter((line) => line.includes('charge'))).toEqual(['charge 1', 'refund charge 1', 'charge 2']);
   },
 );
+
+it('keepFinished does not keep a marked cleanup at which a retry has blocked', async () => {
+  const { shop, retry } = await terminatedAfterBlock('finish');
+
+  await expect(retry()).rejects.toThrow('belongs to an earlier run. To do that work');
+  await expect(retry({ keepFinished: true })).rejects.toThrow('step "unlock" belongs to an earlier run');
+  expect(shop.ledger).not.toContain('ship 1');
+});
 
 it('a stopped step that finishes after the rollback of its scope is not taken for the point of failure', async () => {
   const { shop, retry } = await fixedOrder((flow, seller) =>
