@@ -4,10 +4,12 @@ import './frame/components.css';
 import { render } from 'preact';
 import { pages as deadLetters } from './dead-letters/pages.js';
 import { App } from './frame/app.js';
+import { watchSignInLinks } from './frame/sign-in-link.js';
 import { watchToken } from './frame/token.js';
 import { pages as overview } from './overview/pages.js';
 import { pages as workflows } from './workflows/pages.js';
 import { pages as messages } from './messages/pages.js';
 
 watchToken();
+watchSignInLinks();
 render(<App pages={[...overview, ...messages, ...deadLetters, ...workflows]} />, document.body);

@@ -1,5 +1,4 @@
 // Keeps the access token in local storage, which the tabs of one origin share.
-import { navigate } from './router.js';
 import { Store } from './store.js';
 
 /** A proxy may serve several dashboards from one origin. */
@@ -19,16 +18,8 @@ export function tokenInLink(link: string): string | undefined {
 
 export function watchToken(): void {
   const readStorage = (): void => withStorage(() => token.set(localStorage.getItem(KEY) ?? ''));
-  const readAddress = (): void => {
-    const found = tokenInLink(location.hash);
-    if (found === undefined) return;
-    navigate('#/', { replace: true });
-    saveToken(found);
-  };
   readStorage();
-  readAddress();
   addEventListener('storage', readStorage);
-  addEventListener('hashchange', readAddress);
 }
 
 function withStorage(use: () => void): void {

@@ -5,9 +5,10 @@ import type { CommandResult } from '../../src/operations/workers/worker-commands
 import { Action, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { plural } from '../frame/format.js';
-import { Field } from '../frame/layout.js';
+import { Field, Notice } from '../frame/layout.js';
 
 const NAMED_WORKERS = 5;
+const RESUME_EFFECT = 'The handler runs again at once, beginning with the messages that have waited.';
 
 /** @param done the start of the message after a success. */
 export async function sendCommand(action: string, body: object, done: string): Promise<void> {
@@ -46,12 +47,29 @@ export function PauseButton({ name: handler, label, workerScope, worker, pause }
     return (
       <Action
         label={isPaused ? 'Resume in this worker' : 'Pause in this worker'}
+        confirm={isPaused ? { title: `Resume ${label} in this worker?`, label: 'Resume' } : undefined}
         run={() => sendCommand(isPaused ? 'resume' : 'pause', { handler }, done)}
-      />
+      >
+        <p>{RESUME_EFFECT}</p>
+      </Action>
     );
   }
   if (pause !== undefined) {
-    return <Action key="resume" label="Resume" run={() => sendCommand('resume', { handler }, 'Resumed.')} />;
+    return (
+      <Action
+        key="resume"
+        label="Resume"
+        confirm={{ title: `Resume ${label} on all workers?` }}
+        run={() => sendCommand('resume', { handler }, 'Resumed.')}
+      >
+        {pause.reason && (
+          <Notice tone="warn" title="Reason for the pause">
+            {pause.reason}
+          </Notice>
+        )}
+        <p>{RESUME_EFFECT}</p>
+      </Action>
+    );
   }
   return (
     <Action

@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import type { WorkflowSelection } from '../../src/operations/workflows/bulk-selection.js';
 import { plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
+import { Preview } from '../frame/preview.js';
 import { usePoll } from '../frame/use-poll.js';
 
 export function SecondCancellation({
@@ -38,12 +39,15 @@ export function StepsAtRisk({ workflows }: Pick<WorkflowSelection, 'workflows'>)
 
 /** For the dialog that cancels one workflow. */
 export function CancelWarning({ name, id }: { readonly name: string; readonly id: string }): VNode {
-  const { data, error } = usePoll<WorkflowSelection>('workflows/selection', { action: 'cancel', name, id }, 60_000);
-  if (error !== undefined) return <Notice tone="warn">{`Cannot check for failing steps: ${error.message}`}</Notice>;
+  const poll = usePoll<WorkflowSelection>('workflows/selection', { action: 'cancel', name, id }, 60_000);
   return (
-    <>
-      <SecondCancellation alreadyCancelled={data?.alreadyCancelled} />
-      <StepsAtRisk workflows={data?.workflows ?? []} />
-    </>
+    <Preview poll={poll} isOptional>
+      {({ alreadyCancelled, workflows }) => (
+        <>
+          <SecondCancellation alreadyCancelled={alreadyCancelled} />
+          <StepsAtRisk workflows={workflows} />
+        </>
+      )}
+    </Preview>
   );
 }

@@ -21,6 +21,7 @@ export const TONES: Readonly<Record<State, Tone>> = {
   waiting: 'info',
   retrying: 'warn',
   kept: 'neutral',
+  'done by hand': 'neutral',
   'timed out': 'warn',
   abandoned: 'neutral',
   interrupted: 'warn',

@@ -1,75 +1,71 @@
-// Retries or resumes a workflow. The dialog shows a refusal first, and offers its two answers.
+// Retries a workflow, from its failure or from a step of its timeline. The dialog shows a refusal first, and offers its
+// two answers.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SpanRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Dialog, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { useSession } from '../frame/session.js';
 import { ParentWarning } from './labels.js';
-import { ChoiceFields, NO_CHOICE, PreviewNotice, useRerunPreview } from './repair-controls.js';
+import { ChoiceFields, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
+import { PauseDelay } from './run-state.js';
 
 interface Props {
   readonly workflow: WorkflowView;
+  /** The first row to run again. Without it, the dialog asks. */
+  readonly row?: SpanRow | undefined;
 }
 
-interface DialogProps extends Props {
-  readonly label: 'Resume' | 'Retry';
+export function RetryAction({ workflow, row }: Props): VNode | null {
+  const { status, run, stuck, isPaused } = workflow;
+  const canRetry = status === 'stuck' ? stuck?.canGoForward === true && !isPaused : workflow.canRetry;
+  if (useSession().readOnly || !canRetry) return null;
+  // The key closes an open dialog once somebody else has retried the run.
+  return <RetryButton key={`${status} ${run}`} workflow={workflow} row={row} />;
 }
 
-function labelOf({ status, stuck }: WorkflowView): DialogProps['label'] | undefined {
-  if (status !== 'stuck') return 'Retry';
-  if (stuck?.canGoForward === true) return 'Retry';
-  return stuck?.canResume === false ? undefined : 'Resume';
-}
-
-function describeEffect({ status }: WorkflowView, label: DialogProps['label']): string {
-  if (label === 'Resume') return 'The failed step or compensation runs again, and the workflow continues.';
-  return status === 'stuck'
-    ? 'Nothing is undone. The failed step runs again with the same idempotency key. The new run replaces this timeline.'
-    : 'Failed and compensated steps run again. A step that may have had its effect keeps its idempotency key, which the provider may have forgotten. The new run replaces this timeline.';
-}
-
-export function RetryAction({ workflow }: Props): VNode | null {
-  const label = labelOf(workflow);
-  if (useSession().readOnly || label === undefined) return null;
-  // The key closes an open dialog whose meaning has changed.
-  return <RetryButton key={`${label} ${workflow.status} ${workflow.run}`} workflow={workflow} label={label} />;
-}
-
-function RetryButton({ workflow, label }: DialogProps): VNode {
+function RetryButton({ workflow, row }: Props): VNode {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class="primary" onClick={() => setOpen(true)}>
-        {label}
+      <button type="button" class={row ? undefined : 'primary'} onClick={() => setOpen(true)}>
+        {row ? 'Run again from here' : 'Retry'}
       </button>
-      {isOpen && <RetryDialog workflow={workflow} label={label} onClose={() => setOpen(false)} />}
+      {isOpen && <RetryDialog workflow={workflow} row={row} onClose={() => setOpen(false)} />}
     </>
   );
 }
 
-function RetryDialog({ workflow, label, onClose }: DialogProps & { readonly onClose: () => void }): VNode {
+function RetryDialog({ workflow, row, onClose }: Props & { readonly onClose: () => void }): VNode {
   const { name, id, status, createdMs, run, parent } = workflow;
   const [choice, setChoice] = useState(NO_CHOICE);
-  const isRetry = label === 'Retry';
-  const preview = useRerunPreview(isRetry ? { name, id, ...choice } : undefined);
+  const request = { name, id, ...choice, from: row?.at ?? choice.from };
+  const preview = useRerunPreview({ action: 'retry', ...request });
   const confirm = async (): Promise<void> => {
-    const target = { name, id, status, createdMs, run };
-    await (isRetry ? post('workflows/retry', { ...target, ...choice }) : post('workflows/resume', target));
-    toast(`${label} requested`);
+    await post('workflows/retry', { ...request, status, createdMs, run });
+    toast('Retry requested');
   };
   return (
     <Dialog
-      title={`${label} ${id}?`}
-      confirmLabel={choice.from === '' && preview.data?.warning !== undefined ? `${label} anyway` : label}
-      disabled={isRetry && preview.data === undefined && preview.error === undefined}
+      title={row ? `Retry from ${row.name}?` : `Retry ${id}?`}
+      confirmLabel={request.from === '' && preview.data?.warning !== undefined ? 'Retry anyway' : 'Retry'}
       onConfirm={confirm}
       onClose={onClose}
     >
-      <PreviewNotice preview={preview} />
-      <p>{describeEffect(workflow, label)}</p>
-      {isRetry && <ChoiceFields choice={choice} onChange={setChoice} hasFrom={status !== 'stuck'} />}
+      <RerunNotice preview={preview} />
+      <PauseDelay workflow={workflow} />
+      <p>{describeEffect({ workflow, row })} The new run replaces this timeline.</p>
+      {row === undefined && <ChoiceFields choice={choice} onChange={setChoice} hasFrom={status !== 'stuck'} />}
       {status !== 'stuck' && <ParentWarning parent={parent} />}
     </Dialog>
   );
+}
+
+function describeEffect({ workflow: { status }, row }: Props): string {
+  if (row !== undefined) {
+    return `This ${row.kind}, everything after it and all compensated steps run again, with new idempotency keys.`;
+  }
+  return status === 'stuck'
+    ? 'Nothing is undone. The failed step runs again with the same idempotency key.'
+    : 'Failed and compensated steps run again. A step that may have had its effect keeps its idempotency key, which the provider may have forgotten.';
 }

@@ -1,16 +1,14 @@
 // The attempts, result and error of one timeline row.
 import type { VNode } from 'preact';
 import type { SpanView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
 import { formatDuration, formatTime } from '../frame/format.js';
-import { Card, Facts, Field, Loaded, Time } from '../frame/layout.js';
+import { Card, Facts, Loaded, Time } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
-import { ParentWarning, StateBadge, WorkflowLink, kindText } from './labels.js';
-import { ForkSignals, RepeatWarning } from './repair-controls.js';
+import { ForkAction } from './fork-action.js';
+import { StateBadge, WorkflowLink, kindText } from './labels.js';
+import { RetryAction } from './retry-dialog.js';
 import type { Row } from './timeline-chart.js';
-import { href, navigate } from '../frame/router.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -34,7 +32,8 @@ export function SpanDetails({ workflow, run, row, onClose }: Props): VNode {
   const query = { name: workflow.name, id: workflow.id, run, index, endMs };
   const poll = usePoll<SpanView>('workflows/span', query, endMs === undefined ? 3_000 : Infinity);
   const heartbeatMs = poll.data?.heartbeatMs;
-  const RunAgain = workflow.canRetry ? RetryFrom : ForkFrom;
+  // A completed workflow cannot be retried, so it runs again as a fork.
+  const RunAgain = workflow.canRetry ? RetryAction : ForkAction;
   const hide = (
     <button type="button" class="link" onClick={onClose}>
       Hide
@@ -83,54 +82,5 @@ function Outcome({ span, resultLabel }: { readonly span: SpanView; readonly resu
       )}
       {Object.entries(values).map(([label, value]) => value && <Value key={label} label={label} value={value} />)}
     </>
-  );
-}
-
-/** The key closes an open dialog once somebody else has retried the run. */
-function RetryFrom({
-  workflow: { name, id, status, createdMs, run, parent },
-  row,
-}: Pick<Props, 'workflow' | 'row'>): VNode {
-  return (
-    <Action
-      key={run}
-      label="Run again from here"
-      confirm={{ title: `Retry from ${row.name}?`, label: 'Retry' }}
-      run={() => post('workflows/retry', { name, id, status, createdMs, run, from: row.at })}
-      done="Retry requested"
-    >
-      <p>
-        This {row.kind}, everything after it and all compensated steps run again, with new idempotency keys. The new run
-        replaces this timeline.
-      </p>
-      <ParentWarning parent={parent} />
-      <RepeatWarning name={name} id={id} from={row.at} />
-    </Action>
-  );
-}
-
-/** A completed workflow cannot be retried, so it runs again as a fork. */
-function ForkFrom({ workflow: { name, id, createdMs }, row }: Pick<Props, 'workflow' | 'row'>): VNode {
-  const fork = async (form: FormData): Promise<void> => {
-    const fields = Object.fromEntries(form) as Record<'forkId', string>;
-    await post('workflows/fork', { ...fields, name, id, createdMs, from: row.at });
-    navigate(href(['workflows', name, fields.forkId]));
-  };
-  return (
-    <Action
-      label="Run again from here"
-      confirm={{ title: `Run a copy from ${row.name}?`, label: 'Fork' }}
-      run={fork}
-      done="Fork started"
-    >
-      <p>
-        A copy keeps the earlier results. It runs this {row.kind} and everything after it again, with new idempotency
-        keys. This workflow does not change.
-      </p>
-      <Field label="New id">
-        <input name="forkId" required autocomplete="off" />
-      </Field>
-      <ForkSignals name={name} id={id} from={row.at} />
-    </Action>
   );
 }

@@ -1,27 +1,31 @@
 // The questions that a stuck workflow has for an operator, each with its answers.
 import type { VNode } from 'preact';
-import type { StuckFacts } from '../../src/dashboard/routes/workflow-views.js';
+import type { StuckFacts, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { nameStuckStep } from '../../src/operations/workflows/mark-texts.js';
 import type { StuckStepSummary } from '../../src/operations/workflows/marks.js';
 import { formatCount } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { Table } from '../frame/table.js';
 import { MarkAction } from './mark-action.js';
+import { ResumeAction } from './resume-action.js';
+import { RetryAction } from './retry-dialog.js';
 
 const QUESTION_BY_KIND: Readonly<Record<StuckStepSummary['kind'], string>> = {
-  'held-step': 'Did it have its effect? Resume runs it again with the same key.',
-  'unknown-effect': 'Did it have its effect? The earlier steps are not undone until you answer.',
-  'completed-child': 'It has completed, and nothing undoes it. Has somebody undone it by hand?',
+  'held-step': 'Did it have its effect? If not, mark it as failed. Resume runs it again with the same key.',
+  'unknown-effect':
+    'Did it have its effect? If not, mark it as failed. If somebody has undone it by hand, mark it as done. The rollback waits for your answer.',
+  'completed-child':
+    'It has completed, and nothing undoes it. Has somebody undone it by hand? If not, deploy a "compensate" for the child and resume.',
   'failed-compensation': 'Has somebody done its work by hand? If not, fix the cause and resume.',
 };
 
 interface Props {
-  readonly name: string;
-  readonly id: string;
+  readonly workflow: WorkflowView;
   readonly stuck: StuckFacts;
 }
 
-export function StuckSteps({ name, id, stuck: { steps, count, marks } }: Props): VNode {
+export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForward } }: Props): VNode {
+  const { name, id } = workflow;
   const searches = [{ name, id }];
   // A rollback shows one such step at a time, although more may follow.
   const mayHaveMore = count > 1 || steps.some(({ kind }) => kind === 'completed-child' || kind === 'unknown-effect');
@@ -31,10 +35,14 @@ export function StuckSteps({ name, id, stuck: { steps, count, marks } }: Props):
       flush
       note={count > steps.length && `${formatCount(steps.length)} of ${formatCount(count)} steps`}
       actions={
-        mayHaveMore &&
-        marks.map((mark) => (
-          <MarkAction key={mark} label={`Mark all steps as ${mark}`} mark={mark} searches={searches} />
-        ))
+        <>
+          <ResumeAction workflow={workflow} />
+          <RetryAction workflow={workflow} />
+          {mayHaveMore &&
+            marks.map((mark) => (
+              <MarkAction key={mark} label={`Mark all steps as ${mark}`} mark={mark} searches={searches} />
+            ))}
+        </>
       }
     >
       <Table
@@ -47,7 +55,10 @@ export function StuckSteps({ name, id, stuck: { steps, count, marks } }: Props):
             cell: (step) => (
               <>
                 {nameStuckStep(step)}
-                <div class="muted">{QUESTION_BY_KIND[step.kind]}</div>
+                <div class="muted">
+                  {QUESTION_BY_KIND[step.kind]}
+                  {step.kind === 'unknown-effect' && canGoForward && ' Retry goes forward with the same key instead.'}
+                </div>
               </>
             ),
           },

@@ -1,20 +1,17 @@
-// One workflow: its state, timeline, values and actions.
+// The page of one workflow.
 import type { ComponentChildren, VNode } from 'preact';
 import type { RelatedView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { Action, toast } from '../frame/actions.js';
-import { download, messageOf, post } from '../frame/api.js';
 import { formatCount, formatDuration, formatTime, shortTopic } from '../frame/format.js';
-import { Card, Facts, Field, Loaded, Notice, PageHeader } from '../frame/layout.js';
-import { href, navigate, withQuery, type PageProps } from '../frame/router.js';
+import { Card, Facts, Loaded, PageHeader } from '../frame/layout.js';
+import { href, type PageProps } from '../frame/router.js';
 import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
-import { CancelWarning } from './cancel-warning.js';
-import { ATTRIBUTE, StateBadge, TONES, WorkflowLink } from './labels.js';
+import { ATTRIBUTE, StateBadge, WorkflowLink } from './labels.js';
+import { QueryCard } from './query-card.js';
+import { RunActions } from './run-actions.js';
+import { RunBadges, RunNotices } from './run-state.js';
 import { StuckSteps } from './stuck-steps.js';
 import { Timeline } from './timeline.js';
-import { DroppedStarts, ForkPoint, PauseAction } from './repair-controls.js';
-import { RetryAction } from './retry-dialog.js';
-import { QueryCard } from './query-card.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -22,12 +19,6 @@ interface Props {
 
 /** A trigger usually starts its workflow within this time. The message's page can look further back. */
 const USUAL_TRIGGER_LAG_MS = 60_000;
-
-const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
-  failed: 'The workflow failed',
-  stuck: 'The workflow waits for an operator',
-  blocked: 'The workflow is blocked until you deploy a fix',
-};
 
 /** A new workflow can take the id. `createdMs` then closes open dialogs, and makes the server reject their requests. */
 export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProps): VNode {
@@ -37,24 +28,14 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
   const back = { href: href(['workflows']), label: 'Workflows' };
   return (
     <>
-      <PageHeader title={id} subtitle={name} back={back} badge={data && <StateBadge state={data.status} />}>
-        {data && <Actions key={data.createdMs} workflow={data} hasChildren={related?.children !== undefined} />}
+      <PageHeader title={id} subtitle={name} back={back} badge={data && <RunBadges workflow={data} />}>
+        {data && <RunActions key={data.createdMs} workflow={data} hasChildren={related?.children !== undefined} />}
       </PageHeader>
       <Loaded poll={poll}>
         {(workflow) => (
           <>
-            {HEADLINES[workflow.status] && (
-              <Notice tone={TONES[workflow.status]} title={HEADLINES[workflow.status]}>
-                {workflow.detail}
-              </Notice>
-            )}
-            {workflow.hasFailingStep && (
-              <Notice tone="warn" title="A step is failing">
-                {workflow.detail}
-              </Notice>
-            )}
-            {workflow.status === 'running' && related?.queue && <QueueNotice {...related.queue} />}
-            {workflow.stuck && <StuckSteps key={workflow.createdMs} name={name} id={id} stuck={workflow.stuck} />}
+            <RunNotices workflow={workflow} queue={related?.queue} />
+            {workflow.stuck && <StuckSteps key={workflow.createdMs} workflow={workflow} stuck={workflow.stuck} />}
             <div class="workflow-layout">
               <Timeline key={workflow.createdMs} workflow={workflow} query={query} />
               <div class="columns">
@@ -71,15 +52,6 @@ export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProp
         )}
       </Loaded>
     </>
-  );
-}
-
-function QueueNotice({ limit, ahead }: NonNullable<RelatedView['queue']>): VNode {
-  return (
-    <Notice tone="info" title="The workflow is queued">
-      It waits for {limit}
-      {`, with about ${formatCount(ahead)} ahead.`}
-    </Notice>
   );
 }
 
@@ -169,131 +141,4 @@ function startMessageLink({ startMessage, createdMs }: WorkflowView): VNode | un
       ? { sinceMs: createdMs - USUAL_TRIGGER_LAG_MS, untilMs: createdMs + USUAL_TRIGGER_LAG_MS }
       : { sinceMs: publishTimeMs, untilMs: publishTimeMs + 1 };
   return <a href={href(['messages', id], range)}>a message on {shortTopic(topic)}</a>;
-}
-
-function StopChildrenAction({ workflow: { name, id, createdMs } }: Props): VNode {
-  return (
-    <Action
-      label="Stop children"
-      kind="danger"
-      confirm={{ title: `Terminate the children of ${id}?`, label: 'Terminate children' }}
-      run={() => post('workflows/terminate', { name, id, createdMs, children: true })}
-      done="The attached children have ended"
-    >
-      <p>The attached children that are still running end at once. No compensation runs.</p>
-    </Action>
-  );
-}
-
-function Actions({ workflow, hasChildren }: Props & { readonly hasChildren: boolean }): VNode {
-  return (
-    <>
-      {workflow.canRetry && <RetryAction workflow={workflow} />}
-      {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
-      {workflow.status === 'terminated' && hasChildren && <StopChildrenAction workflow={workflow} />}
-      <RecordActions workflow={workflow} />
-    </>
-  );
-}
-
-function RecordActions({ workflow: { name, id, status, createdMs, endedMs } }: Props): VNode {
-  const fork = async (form: FormData): Promise<void> => {
-    const fields = Object.fromEntries(form) as Record<'forkId', string>;
-    await post('workflows/fork', { ...fields, name, id, createdMs });
-    navigate(href(['workflows', name, fields.forkId]));
-  };
-  const remove = async (): Promise<void> => {
-    await post('workflows/delete', { name, id, status, createdMs });
-    navigate(href(['workflows']));
-  };
-  const exportHistory = (): void =>
-    void download(withQuery('workflows/export', { name, id, download: 'history' }), `${name}-history.json`).catch(
-      (error: unknown) => toast(messageOf(error), 'bad'),
-    );
-  return (
-    <>
-      {endedMs !== undefined && (
-        <Action label="Fork" confirm={{ title: `Fork ${id}` }} run={fork} done="Fork started">
-          <p>A copy starts with the results that this workflow has recorded. This workflow does not change.</p>
-          <Field label="New id">
-            <input name="forkId" required autocomplete="off" />
-          </Field>
-          <ForkPoint name={name} id={id} />
-        </Action>
-      )}
-      <button type="button" onClick={exportHistory}>
-        Export
-      </button>
-      {endedMs !== undefined && (
-        <Action
-          label="Delete"
-          kind="danger"
-          confirm={{ title: `Delete ${id}?`, label: 'Delete workflow' }}
-          run={remove}
-          done="Workflow deleted"
-        >
-          <p>
-            The workflow and its history are deleted permanently. Its id can then be used again. Its children are kept.
-          </p>
-        </Action>
-      )}
-    </>
-  );
-}
-
-function RunningActions({ workflow: { name, id, createdMs, signals, isPaused } }: Props): VNode {
-  const send = (verb: string) => (form: FormData) =>
-    post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id, createdMs });
-  return (
-    <>
-      <Action
-        label="Signal"
-        confirm={{ title: `Send a signal to ${id}`, label: 'Send signal' }}
-        run={send('signal')}
-        done="Signal sent"
-      >
-        <Field label="Signal name" hint={signals.length > 0 && `Known signals: ${signals.join(', ')}`}>
-          <input name="signal" list="workflow-signals" required autocomplete="off" />
-        </Field>
-        <datalist id="workflow-signals">
-          {signals.map((signal) => (
-            <option key={signal} value={signal} />
-          ))}
-        </datalist>
-        <Field label="Payload" hint="JSON. Leave it empty to send no payload.">
-          <textarea name="payload" rows={5} spellcheck={false} />
-        </Field>
-      </Action>
-      <PauseAction isPaused={isPaused} name={name} id={id} createdMs={createdMs} />
-      <Action
-        label="Cancel"
-        kind="danger"
-        confirm={{ title: `Cancel ${id}?`, label: 'Cancel workflow' }}
-        run={send('cancel')}
-        done="Cancellation requested"
-      >
-        <p>The workflow stops waiting, cancels its children and compensates its completed steps.</p>
-        <CancelWarning name={name} id={id} />
-        <label>
-          <input type="checkbox" name="force" /> Force: also abort the cleanup of an earlier cancellation, including a
-          refund
-        </label>
-        <DroppedStarts name={name} id={id} />
-      </Action>
-      <Action
-        label="Terminate"
-        kind="danger"
-        confirm={{ title: `Terminate ${id}?`, label: 'Terminate workflow' }}
-        run={send('terminate')}
-        done="Termination requested"
-      >
-        <p>The workflow ends at once. No compensation runs, and by default its children keep running.</p>
-        <p>A remote step whose request was sent can still run, and nothing undoes it.</p>
-        <label>
-          <input type="checkbox" name="children" /> Also terminate its attached children
-        </label>
-        <DroppedStarts name={name} id={id} />
-      </Action>
-    </>
-  );
 }

@@ -36,6 +36,7 @@ it('an operator filters for a failing step, reads its error, and queries and pau
       .poll(() => page.getByRole('button', { name: /^(Pause|Unpause)$/ }).allInnerTexts(), WAIT)
       .toEqual([label]);
     await click(label);
+    if (label === 'Unpause') await page.getByRole('dialog').getByRole('button', { name: label }).click();
   }
 });
 

@@ -83,6 +83,7 @@ it('an operator releases one blocked key, skips the message of another, and paus
   await page.getByRole('button', { name: 'Resume in this worker', disabled: false }).waitFor();
   expect(runtime.health()[0]?.pausedBy).toEqual(['operator']);
   await page.keyboard.press('Enter');
+  await page.getByRole('dialog').getByRole('button', { name: 'Resume' }).click();
   await expect.poll(() => runtime.health()[0]?.pausedBy, WAIT).toEqual([]);
 });
 

@@ -1,7 +1,7 @@
 // Shows the harm of a retry or fork before it begins.
 import { Option, type Command } from 'commander';
 import { redactText } from '../../core/outcome/redaction.js';
-import { describeRerun, describeRestart, type RerunWarning } from '../../operations/workflows/rerun-warnings.js';
+import { describeCompensated, describeRerun, type RerunWarning } from '../../operations/workflows/rerun-warnings.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';
@@ -27,7 +27,7 @@ export function choiceOf({ from, keepFinished }: RerunFlags): RerunChoice {
 }
 
 interface RedactedWarning extends Omit<RerunWarning, 'compensated'> {
-  /** Names the compensated work that a retry repeats. */
+  /** Names the compensated work that the new run repeats. */
   readonly restart: string | undefined;
 }
 
@@ -46,7 +46,7 @@ export async function readRerunWarning(
       throw error;
     },
   );
-  const restart = describeRestart([compensated]);
+  const restart = describeCompensated(request, compensated);
   return {
     restart: restart && redactText(restart, redact),
     text: text && redactText(text, redact),

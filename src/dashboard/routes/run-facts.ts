@@ -21,6 +21,10 @@ const MAX_SCANNED_PER_REQUEST = 5_000;
 const MAX_STUCK_STEPS_SHOWN = 20;
 const QUERY_TIMEOUT_MS = seconds(10);
 
+type Requests = Pick<RunFacts, 'isPaused' | 'hasPendingResume' | 'cancellation'>;
+
+const NO_REQUESTS: Requests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
+
 export async function listWorkflowRows(operations: WorkflowOperations, search: WorkflowSearch): Promise<WorkflowList> {
   const { records, ...page } = await operations.search(search, MAX_SCANNED_PER_REQUEST);
   const rows: WorkflowRow[] = [];
@@ -35,14 +39,23 @@ export async function listWorkflowRows(operations: WorkflowOperations, search: W
 }
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
-  const inbox = hasEnded(record.status) ? [] : await operations.inboxOf(record).catch(ignoreDamagedOrUnreadable);
   return {
     ...(await failureOf(operations, record)),
-    isPaused: hasOpenPause(inbox ?? []),
+    ...((await readRequests(operations, record).catch(ignoreDamagedOrUnreadable)) ?? NO_REQUESTS),
+    isTypePaused: await operations.isTypePaused(record.name),
     queries: operations.queryNamesOf(record),
     startMessage: startMessageOf(record),
     stuck: await readStuckFacts(operations, record).catch(ignoreOutOfReach),
   };
+}
+
+async function readRequests(operations: WorkflowOperations, record: WorkflowRecord): Promise<Requests> {
+  if (hasEnded(record.status)) return NO_REQUESTS;
+  const inbox = await operations.inboxOf(record);
+  const requests = { isPaused: hasOpenPause(inbox), hasPendingResume: inbox.some(({ kind }) => kind === 'resume') };
+  if (inbox.some(({ kind }) => kind === 'cancel')) return { ...requests, cancellation: 'unread' };
+  const isCancelled = await operations.hasCancellation(record).catch(ignoreDamagedOrUnreadable);
+  return { ...requests, cancellation: isCancelled ? 'read' : undefined };
 }
 
 async function readStuckFacts(

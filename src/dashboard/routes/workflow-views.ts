@@ -41,6 +41,10 @@ export interface WorkflowList extends Omit<WorkflowPage, 'records'> {
 export interface RunFacts {
   /** Whether this workflow has a pause of its own, as opposed to one of its type. */
   readonly isPaused: boolean;
+  readonly isTypePaused: boolean;
+  readonly hasPendingResume: boolean;
+  /** Of a workflow that has not ended. A timeout counts as a cancellation that the workflow has read. */
+  readonly cancellation: 'unread' | 'read' | undefined;
   /** Suggestions for a query's name. */
   readonly queries: readonly string[];
   readonly startMessage: StartMessage | undefined;

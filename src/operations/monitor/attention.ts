@@ -211,7 +211,7 @@ function buildDeadLetterItems(
       cause:
         reason === undefined
           ? `Open ${localName(topic)} to see the errors.`
-          : `${workerScope === 'worker' ? 'Latest in this worker' : 'For example'}: ${reason}`,
+          : `Latest in ${workerScope === 'worker' ? 'this' : 'one'} worker (possibly redriven or purged since): ${reason}`,
       scope: 'subscription',
       target: { view: 'dead-letters', handler },
     },

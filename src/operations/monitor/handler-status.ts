@@ -116,22 +116,20 @@ function detectStopped({ health }: HandlerMetrics, { lastFailure, blockedKeyReas
   const { state, reason, pausedBy, dependenciesDown, blocked, fullKey } = health;
   if (state === 'draining') return { level: 'warning', label: 'Draining', cause: 'The worker is shutting down.' };
   if (dependenciesDown.length > 0) {
-    const cause = appendErrorText(`Waiting for ${dependenciesDown.join(', ')} to recover.`, lastFailure);
+    const cause = appendLatestError(`Waiting for ${dependenciesDown.join(', ')} to recover.`, lastFailure);
     return { level: 'error', label: 'Dependency down', cause };
   }
   if (pausedBy.includes('broad-failure')) {
-    const cause = appendErrorText('The handler is paused because most messages fail.', lastFailure);
+    const cause = appendLatestError('The handler is paused because most messages fail.', lastFailure);
     return { level: 'error', label: 'Circuit open', cause };
   }
   if (blocked > 0) {
-    return {
-      level: 'error',
-      label: 'Blocked',
-      cause: appendErrorText(
-        describeBlockedMessages(health, blockedKeyReason !== undefined),
-        blockedKeyReason ?? lastFailure,
-      ),
-    };
+    const summary = describeBlockedMessages(health, blockedKeyReason !== undefined);
+    const cause =
+      blockedKeyReason === undefined
+        ? appendLatestError(summary, lastFailure)
+        : `${summary} ${blocked > 1 ? 'For example' : 'Error'}: ${blockedKeyReason}`;
+    return { level: 'error', label: 'Blocked', cause };
   }
   if (state === 'degraded') {
     return { level: 'error', label: 'Stalled', cause: fullKey === undefined ? reason : `${reason}: ${fullKey}` };
@@ -159,7 +157,7 @@ function detectFailingOrSlow(
   // The rates show a new failure before it makes up a tenth of the minute.
   if (failures > 0 && (failures >= FAILING_RATIO_THRESHOLD * runs || failureRate > FAILING_RATIO_THRESHOLD * runRate)) {
     const cause = `${failures.toLocaleString('en-US')} of ${pluralizeCount(runs, 'run')} failed in the last minute.`;
-    return { level: 'warning', label: 'Failing', cause: appendErrorText(cause, lastFailure) };
+    return { level: 'warning', label: 'Failing', cause: appendLatestError(cause, lastFailure) };
   }
   const { oldestRunMs = 0 } = health;
   if (oldestRunMs < SLOW_RUN_THRESHOLD_MS) return undefined;
@@ -244,6 +242,6 @@ function backlogsInTrendWindow(history: readonly SubscriptionSample[]): [number,
   return first === undefined || middle === undefined || last === undefined ? undefined : [first, middle, last];
 }
 
-function appendErrorText(text: string, error: string | undefined): string {
-  return error === undefined ? text : `${text} Error: ${error}`;
+function appendLatestError(text: string, error: string | undefined): string {
+  return error === undefined ? text : `${text} Latest error: ${error}`;
 }

@@ -4,7 +4,7 @@ import { minutes } from '../../core/base/options.js';
 import { WAIT_REASONS } from '../../ports/workflow-counts.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import { computeHandlerStatus, type StatusInputs } from './handler-status.js';
-import type { HandlerStatus, HandlerSummary, WaitRow } from './types.js';
+import type { HandlerStatus, HandlerSummary, WaitRow, WorkerFigures } from './types.js';
 
 /** A longer wait for a handler or a worker is a problem. */
 export const LONG_WAIT_MS: number = minutes(1);
@@ -43,11 +43,18 @@ export function buildHandlerWaits({ name, label, worker, pause, subscription, ba
       reason: 'handler',
       count: backlog && countReadyEntries(backlog, postponed, worker),
       ...(subscription?.delayed === undefined && { isUpperBound: true }),
-      ...(isPaused ? { isPaused } : { oldestMs: worker?.health.oldestWaitMs }),
+      ...(isPaused ? { isPaused } : { oldestMs: worker && knownAgeOf(worker.health) }),
     },
     { ...subject, reason: 'delay', count: postponed + (subscription?.retryBacklog ?? 0) },
   ];
   return rows.filter(({ count = 0, oldestMs = 0 }) => count > 0 || oldestMs >= LONG_WAIT_MS);
+}
+
+/** Workers time only their queued and running messages, which says nothing about a backlog of blocked or other messages. */
+function knownAgeOf({ oldestWaitMs, running, blocked }: WorkerFigures['health']): number | undefined {
+  if (oldestWaitMs >= LONG_WAIT_MS) return oldestWaitMs;
+  const hasTimedMessages = oldestWaitMs > 0 || running > 0;
+  return hasTimedMessages && blocked === 0 ? oldestWaitMs : undefined;
 }
 
 /**

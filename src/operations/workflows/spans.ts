@@ -22,6 +22,7 @@ export type SpanState =
   | 'retrying'
   | 'completed'
   | 'kept'
+  | 'done by hand'
   | 'timed out'
   | 'failed'
   | 'stuck'
@@ -234,16 +235,20 @@ function applyEntryToSpan(span: Span, entry: CommandProgressEntry): void {
       }
       endAttempt(span, 'failed', atMs, entry.error);
       return set({ state: 'retrying', dueMs: entry.nextMs, error: entry.error });
-    case 'completed': {
+    case 'completed':
       endAttempt(span, 'completed', atMs);
-      const state = entry.keptMs === undefined ? 'completed' : 'kept';
-      return set({ state: entry.timedOut ? 'timed out' : state, endMs: atMs, value: entry.value, error: undefined });
-    }
+      return set({ state: stateAfter(entry), endMs: atMs, value: entry.value, error: undefined });
     case 'failed':
     case 'stuck':
       endAttempt(span, 'failed', atMs, entry.error);
       return set({ state: entry.kind, endMs: atMs, error: entry.error });
   }
+}
+
+function stateAfter({ timedOut, keptMs, isDoneByHand }: Extract<JournalEntry, { kind: 'completed' }>): SpanState {
+  if (timedOut) return 'timed out';
+  if (keptMs !== undefined) return 'kept';
+  return isDoneByHand ? 'done by hand' : 'completed';
 }
 
 function endAttempt({ attempts }: Span, state: SpanAttempt['state'], endMs: number, error?: JournalError): void {

@@ -95,6 +95,7 @@ test('an operator finds a failing handler, pauses four workers, resumes, and red
 
   isBroken = false;
   await page.getByRole('button', { name: 'Resume' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Resume' }).click();
   await page.getByText('4 of 4 workers confirmed').waitFor();
   await page.evaluate(`location.hash = '/dead-letters?search=gateway'`);
   await page.getByRole('button', { name: 'Redrive all matches' }).click();
