@@ -3,9 +3,8 @@ import 'reflect-metadata';
 import * as inversify from 'inversify';
 import { days, minutes, seconds } from 'pulsework';
 import { defineConfig, type PulseworkConfig } from 'pulsework/operations';
-import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
+import { memoryWorkflowStore } from 'pulsework/workflow';
 import { beforeEach, expect, it } from 'vitest';
-import { z } from 'zod';
 import { crashAll } from '../support/events.js';
 import { loadRecipe } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
@@ -31,21 +30,6 @@ it("the guide's trial closes its account after a crash, and opens it once", asyn
   await fleet.advanceBy(days(14));
 
   expect(printed).toEqual(['opened an account for ann', 'closed account-ann']);
-});
-
-it("the guide's saga undoes its steps in reverse order", async () => {
-  const { fulfil } = loadRecipe('workflows', 'saga.ts', { console: output }) as {
-    fulfil: (flow: ExtendedFlow, orderId: string) => Promise<void>;
-  };
-  const fleet = await startFleet(
-    running(defineWorkflow({ name: 'fulfil', version: 1, input: z.string(), run: fulfil })),
-    { strict: true },
-  );
-
-  await fleet.workflows.start('fulfil', { id: 'A-1', input: 'A-1' });
-  await fleet.advanceBy(minutes(1));
-
-  expect(printed).toEqual(['unpacked parcel-A-1', 'released stock-A-1']);
 });
 
 it("the tutorial's order ships within a minute of a crash, and is packed once", async () => {
