@@ -26,7 +26,7 @@ async function withStuckOrders(courier: 'down' | 'silent', ...ids: readonly stri
   await expect.poll(() => workflows.list({ name: 'order', status: 'stuck' }), WAIT).toHaveLength(ids.length);
   providers.down.clear();
   providers.silent.clear();
-  return { board, providers };
+  return { board, providers, workflows };
 }
 
 it('a waiting rollback shows the key of its step, and Retry goes forward with that key', async (context) => {
@@ -41,6 +41,19 @@ it('a waiting rollback shows the key of its step, and Retry goes forward with th
 
   await showsStatus(page, 'completed');
   expect(providers.effectsOf('plain')).toEqual(['charge', 'ship']);
+});
+
+it('a pause closes an open Retry dialog, and no retry ends that pause', async (context) => {
+  const { board, providers, workflows } = await withStuckOrders('down', 'plain');
+  const page = await browser.open(context, board, '/workflows/order/plain');
+  await page.getByRole('button', { name: 'Retry' }).click();
+  await page.getByRole('dialog').getByText('Nothing is undone').waitFor();
+
+  await workflows.pause('order', 'plain');
+
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  await expect(workflows.retry('order', 'plain')).rejects.toThrow('is paused, and a retry does not end a pause');
+  expect(providers.effectsOf('plain')).toEqual(['charge']);
 });
 
 it('Mark as failed lets a held order refund, and the timeline says so', async (context) => {

@@ -2,6 +2,8 @@
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
+import { hasOpenPause } from '../pauses/pauses.js';
+import { decodeEvent } from '../records/inbox-item.js';
 import { stuckStepsOf } from '../records/stuck-commands.js';
 import { COMPLETED_CHILD_REMEDY } from '../records/stuck-questions.js';
 import { describeRefusal } from '../rerun/refusal.js';
@@ -37,6 +39,9 @@ export async function checkRerun(
   const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
   if (request.kind === 'retry') {
     requireRetryable(source, request);
+    if (status === 'stuck' && hasOpenPause(source.inbox.map(decodeEvent))) {
+      throw reject('is paused, and a retry does not end a pause; use "unpause"');
+    }
     if (request.from === undefined) await requireNoWaitingAncestor(host, source.record, memo);
   } else if (!hasEnded(status)) {
     throw reject(`is ${status}, so it and its fork would both run the remaining steps; cancel or terminate it first`);
