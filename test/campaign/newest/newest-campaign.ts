@@ -8,7 +8,7 @@ import { NewestLab } from './newest-lab.js';
 
 class NewestCampaign implements Campaign {
   readonly name = 'newest';
-  readonly says = "the README's installs, the tutorial and a user's own projects work with the newest npm and peers";
+  readonly says = "the manual's installs, the tutorial and a user's own projects work with the newest npm and peers";
   readonly defaultRuns = 1;
   readonly runLimitMs = 3_600_000;
   /** `tarball` tests another build. */

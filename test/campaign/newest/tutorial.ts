@@ -1,4 +1,4 @@
-// Follows the manual: the README's install, the guide's auto-instrumentation command, and the tutorial's steps 2 to 5.
+// Follows the manual: the guides' commands to install and to instrument a project, and the tutorial's steps 2 to 5.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ function commandIn(page: string, pattern: RegExp): string {
 export async function followTutorial(lab: NewestLab, name: string, source: string): Promise<void> {
   const parent = lab.newFolder(name);
   const project = join(parent, 'my-worker');
-  const install = commandIn('README.md', /^npm install .*my-worker.* SOURCE$/m);
+  const install = commandIn('docs/guides/project-setup.md', /^npm install .*my-worker.* SOURCE$/m);
   await lab.run(parent, install.replace('SOURCE', `"${source}"`));
   await lab.run(project, `${PULSEWORK} init --install`);
   // As a colleague or a pipeline does.
