@@ -30,6 +30,7 @@ const MISSED_FORKS_NOTE =
 
 const NOTE_BY_OBSTACLE = {
   paused: 'it is paused. End the pause with "pulsework workflows unpause" and its id.',
+  requested: 'an earlier request is still waiting.',
   child: 'it is a child. Retry its parent, which runs it again.',
   'crashes-workers': 'it crashes its workers. Deploy corrected code, and pass --include-crashing.',
 };

@@ -88,7 +88,8 @@ export async function runBulkJob<Workflow>(cli: Cli, { dryRun }: BulkFlags, job:
     }
   });
   reportSkipped(cli, result.skipped);
-  if (hasMore) cli.exitCode = EXIT.failed;
+  for (const { reason } of result.waiting ?? []) out.printToStderr(`Waiting: ${reason}`);
+  if (hasMore || result.waiting !== undefined) cli.exitCode = EXIT.failed;
 }
 
 function printPreview<Workflow>(cli: Cli, job: BulkJob<Workflow>): void {

@@ -22,6 +22,7 @@ import {
   describeCancelledChildren,
   describeWaitingRetry,
   findResumeObstacle,
+  isPaused,
   latestRequestMsOf,
   type ResumeObstacle,
 } from './bulk-eligibility.js';
@@ -66,8 +67,8 @@ export interface SelectionFilter extends BulkFilter {
 }
 
 export interface LeftOutWorkflow extends WorkflowKey {
-  /** A retry leaves out a `child`. */
-  readonly reason: ResumeObstacle | 'child';
+  /** A retry leaves out a `child`. A workflow is `requested` if it has yet to read the same request. */
+  readonly reason: ResumeObstacle | 'child' | 'requested';
 }
 
 interface Candidates {
@@ -93,7 +94,7 @@ export interface WorkflowSelection {
   readonly leftOutCancelled?: readonly WorkflowKey[] | undefined;
   /** The selected workflows whose cleanup a forced cancellation can abort. Absent if there are none. */
   readonly alreadyCancelled?: readonly WorkflowKey[] | undefined;
-  /** The workflows that a resume or retry leaves out for another reason. Absent if there are none. */
+  /** The workflows that the action leaves out for another reason. Absent if there are none. */
   readonly leftOut?: readonly LeftOutWorkflow[] | undefined;
 }
 
@@ -130,7 +131,12 @@ export async function selectWorkflows(
   if (action === 'cancel') {
     const alreadyCancelled = await findAlreadyCancelled(operations, selected);
     const workflows = await withStepsAtRisk(finder, selected);
-    return { workflows, hasMore, ...(alreadyCancelled.length > 0 && { alreadyCancelled }) };
+    return {
+      workflows,
+      hasMore,
+      ...(alreadyCancelled.length > 0 && { alreadyCancelled }),
+      ...(leftOut.length > 0 && { leftOut }),
+    };
   }
   if (action !== 'retry') return { workflows: selected, hasMore, ...(leftOut.length > 0 && { leftOut }) };
   const maxRecords = MAX_RECORDS_IN_FORK_SEARCH[filter.id === undefined ? 'byFilter' : 'byId'];
@@ -178,17 +184,11 @@ async function findCandidates(
   const cancelled: WorkflowKey[] = [];
   const leftOut: LeftOutWorkflow[] = [];
   const memo = new ReadMemo();
-  const obstacleOf = async (record: WorkflowRecord): Promise<LeftOutWorkflow['reason'] | undefined> => {
-    if (action === 'retry') return (await isRoot(operations, record, memo)) ? undefined : 'child';
-    if (action !== 'resume') return undefined;
-    const isCrashingWanted = includesCrashing ?? filter.id !== undefined;
-    // The action reports a workflow whose inbox is unreadable.
-    return findResumeObstacle(operations, record, isCrashingWanted).catch(ignoreDamagedOrUnreadable);
-  };
+  const isCrashingWanted = includesCrashing ?? filter.id !== undefined;
   let last: Candidate | undefined;
   for await (const record of searchAll(operations, filter, eligibleStatusesFor(action, filter.status))) {
     if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
-    const obstacle = await obstacleOf(record);
+    const obstacle = await findObstacle(operations, action, record, { isCrashingWanted, force, memo });
     if (obstacle !== undefined) {
       leftOut.push({ name: record.name, id: record.id, reason: obstacle });
       continue;
@@ -226,7 +226,25 @@ export async function* searchAll(
   }
 }
 
-/** Leaves out a workflow that has yet to read the same request. */
+/** The action itself reports a workflow whose inbox is unreadable. */
+async function findObstacle(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  record: WorkflowRecord,
+  { isCrashingWanted, force, memo }: { isCrashingWanted: boolean; force: boolean | undefined; memo: ReadMemo },
+): Promise<LeftOutWorkflow['reason'] | undefined> {
+  if (action === 'retry') {
+    if (!(await isRoot(operations, record, memo))) return 'child';
+    if (await isPaused(operations, record).catch(ignoreDamagedOrUnreadable)) return 'paused';
+  }
+  if (action === 'resume') {
+    const obstacle = await findResumeObstacle(operations, record, isCrashingWanted).catch(ignoreDamagedOrUnreadable);
+    if (obstacle !== undefined) return obstacle;
+  }
+  if (action === 'retry-now' || force === true) return undefined;
+  return (await hasUnreadRequest(operations, action, record)) ? 'requested' : undefined;
+}
+
 async function toCandidate(
   operations: WorkflowOperations,
   action: BulkAction,
@@ -238,10 +256,10 @@ async function toCandidate(
     action === 'retry-now'
       ? await describeWaitingRetry(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause))
       : error?.message;
-  if (action === 'retry-now' && detail === undefined) return undefined;
+  if (action === 'retry-now' && (detail === undefined || (await hasUnreadRequest(operations, action, record))))
+    return undefined;
   const candidate = { name, id, status, createdMs, detail: redactDetail(operations, name, detail) };
   if (force === true) return { ...candidate, force };
-  if (await hasUnreadRequest(operations, action, record)) return undefined;
   if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };
   if (action !== 'retry') return candidate;
   const isCancelled = await wasStopped(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause));

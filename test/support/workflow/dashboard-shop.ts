@@ -23,6 +23,7 @@ export async function openShop({ onTestFinished }: Pick<TestContext, 'onTestFini
     readOnly,
     definitions = [],
     redact,
+    schedules,
   } = options;
   const faults = { shipping: true, refunds: false };
   const order = defineWorkflow({
@@ -50,6 +51,7 @@ export async function openShop({ onTestFinished }: Pick<TestContext, 'onTestFini
     runtime,
     store,
     redact,
+    schedules,
     definitions: [order, parcel, approval, ...definitions],
   });
   const reaches = (name: string, id: string, status: string) =>
