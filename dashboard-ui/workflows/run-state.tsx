@@ -71,7 +71,7 @@ function PauseNotices({ workflow: { name, status, isPaused, isTypePaused } }: Pr
 }
 
 function PendingRequests({ workflow }: Props): VNode {
-  const { cancellation, hasPendingResume } = workflow;
+  const { status, cancellation, hasPendingResume } = workflow;
   const pauseEnd = describeEndOfPause(workflow);
   const cancellationWait = pauseEnd ?? describeEndOfWait(workflow);
   return (
@@ -88,7 +88,7 @@ function PendingRequests({ workflow }: Props): VNode {
       )}
       {hasPendingResume && (
         <Notice tone="info" title="A resume is pending">
-          It waits until {pauseEnd ?? 'a worker reads it'}.
+          It waits until {pauseEnd ?? (status === 'blocked' ? 'a worker has the fix' : 'a worker reads it')}.
         </Notice>
       )}
     </>

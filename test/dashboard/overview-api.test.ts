@@ -67,8 +67,16 @@ it('the handler view counts each outcome and keeps 30 minutes of history', async
     deadLetters: 1,
   });
   expect(await attention()).toMatchObject([
-    { title: 'charge: failing', cause: '3 of 10 runs failed in the last minute. Latest error: invalid', scope: 'worker' },
-    { title: 'charge: 1 dead letter', cause: 'Latest in this worker (possibly redriven or purged since): invalid', scope: 'subscription' },
+    {
+      title: 'charge: failing',
+      cause: '3 of 10 runs failed in the last minute. Latest error: invalid',
+      scope: 'worker',
+    },
+    {
+      title: 'charge: 1 dead letter',
+      cause: 'Latest in this worker (possibly redriven or purged since): invalid',
+      scope: 'subscription',
+    },
   ]);
 
   outcomes.length = 0;
@@ -169,7 +177,9 @@ it('the overview names the dependency that is down', async () => {
   await world.publish('orders', 1);
   await world.clock.advanceBy(10_000);
 
-  expect(await attention()).toMatchObject([{ level: 'error', cause: 'Waiting for bank to recover. Latest error: HTTP 503' }]);
+  expect(await attention()).toMatchObject([
+    { level: 'error', cause: 'Waiting for bank to recover. Latest error: HTTP 503' },
+  ]);
 });
 
 it('the handler status stays "Running" while a backlog of deferred messages grows', async () => {

@@ -1,6 +1,6 @@
 // A workflow's page shows its state, and its dialogs show their consequences before they can be confirmed.
 import type { Page } from 'playwright-core';
-import { consoleLogger } from 'pulsework';
+import { consoleLogger, hours } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
 import { expect, it, type TestContext } from 'vitest';
 import { z } from 'zod';
@@ -89,7 +89,9 @@ it('the Fork dialog names the refunded charge that it repeats, and a refused ret
   const { page, dialog, workflows } = await openOrder(context, 'failed', ['ship']);
 
   await button(page, 'Fork').click();
-  await dialog.getByText('Compensated work runs again, with new idempotency keys: step "reserve", step "charge"').waitFor();
+  await dialog
+    .getByText('Compensated work runs again, with new idempotency keys: step "reserve", step "charge"')
+    .waitFor();
   await page.keyboard.press('Escape');
 
   await workflows.fork('order', 'A', { id: 'B' });
@@ -183,7 +185,7 @@ it("a blocked run resumes from its page, and its export has the run's id in its 
     version: 1,
     input: z.null(),
     async run(flow) {
-      await flow.sleep('wait', isFixed ? 1 : Date.UTC(2030, 0));
+      await flow.sleep('wait', isFixed ? 1 : flow.now() + hours(1));
     },
   });
   const { board, workflows, reaches } = await serve(job);

@@ -339,7 +339,13 @@ it("the dead letters of each handler are explained by that handler's own failure
   const { problems } = await status({ knowsHandlers: true });
 
   expect(problems.filter(({ id }) => id.startsWith('dead-letters'))).toMatchObject([
-    { title: 'archive: 1 dead letter', cause: 'Latest in one worker (possibly redriven or purged since): archive is closed' },
-    { title: 'mailer: 1 dead letter', cause: 'Latest in one worker (possibly redriven or purged since): mailer is closed' },
+    {
+      title: 'archive: 1 dead letter',
+      cause: 'Latest in one worker (possibly redriven or purged since): archive is closed',
+    },
+    {
+      title: 'mailer: 1 dead letter',
+      cause: 'Latest in one worker (possibly redriven or purged since): mailer is closed',
+    },
   ]);
 });
