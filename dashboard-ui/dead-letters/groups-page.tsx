@@ -3,40 +3,38 @@ import type { VNode } from 'preact';
 import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
 import type { GroupPage, LetterGroup } from '../../src/operations/dead-letters/browsing/types.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
-import { Badge, Card, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
+import { Badge, Card, Loaded, PageHeader, Time } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';
+import { SearchChoice, WhenApplied } from '../frame/search-form.js';
 import { Table } from '../frame/table.js';
 import { Activity } from './activity.js';
 import { ChangeButtons } from './change-dialogs.js';
 import { LetterTable } from './letter-table.js';
-import { NO_REASON, Nothing, Pager, Search, Status, changeQuery, usePage, type Place } from './listing.js';
-import { HandlerName } from '../frame/handler-name.js';
+import { NO_REASON, Nothing, Pager, Search, Status, usePage, type Place } from './listing.js';
+import { HandlerName, useHandlerLabel } from '../frame/handler-name.js';
 
 export function GroupsPage({ query }: PageProps): VNode {
   const place = { path: ['dead-letters'], query };
   const handler = query.get('handler') || undefined;
   const search = query.get('search') || undefined;
-  const groups = usePage<GroupPage>('dead-letters/groups', { handler }, place);
+  // During a search, the page number belongs to the letters.
+  const placeOfGroups = search === undefined ? place : { ...place, query: new URLSearchParams() };
+  const groups = usePage<GroupPage>('dead-letters/groups', { handler }, placeOfGroups);
   const found = usePage<LettersResponse>(search && 'dead-letters/letters', { handler, search }, place);
-  const handlers = new Set([...(groups.data?.handlers ?? []), ...(handler === undefined ? [] : [handler])]);
+  const labelOf = useHandlerLabel();
   return (
     <>
       <PageHeader title="Dead letters" subtitle="Messages that failed permanently, from all workers." />
       <Activity />
       <Search place={place}>
-        <Field label="Handler">
-          <select
-            value={handler ?? ''}
-            onChange={(event) => changeQuery(place, { handler: event.currentTarget.value })}
-          >
-            <option value="">All handlers</option>
-            {[...handlers].map((name) => (
-              <option key={name} value={name}>
-                <HandlerName name={name} />
-              </option>
-            ))}
-          </select>
-        </Field>
+        <SearchChoice
+          label="Handler"
+          name="handler"
+          value={handler}
+          options={groups.data?.handlers ?? []}
+          all="All handlers"
+          textOf={labelOf}
+        />
       </Search>
       {groups.data && <Status status={groups.data.status} />}
       {search === undefined ? (
@@ -61,7 +59,14 @@ function GroupTable({
     <Card
       title="Failures"
       note={page.total > 0 ? `${plural(page.letters, 'letter')} in ${plural(page.total, 'group')}` : undefined}
-      actions={chosen && page.total > 0 && <ChangeButtons target={{ handler: chosen }} noun="all" />}
+      actions={
+        chosen &&
+        page.total > 0 && (
+          <WhenApplied>
+            <ChangeButtons target={{ handler: chosen }} noun="all" />
+          </WhenApplied>
+        )
+      }
       flush
     >
       <Table

@@ -4,6 +4,7 @@ import type { LetterFilter, LetterRow, Page } from '../../src/operations/dead-le
 import { formatCount } from '../frame/format.js';
 import { Card, Time } from '../frame/layout.js';
 import { href } from '../frame/router.js';
+import { WhenApplied } from '../frame/search-form.js';
 import { selectionColumn, useSelection } from '../frame/selection.js';
 import { useSession } from '../frame/session.js';
 import { Table } from '../frame/table.js';
@@ -25,7 +26,12 @@ export function LetterTable({ place, page, filter }: Props): VNode {
     ids.length > 0 ? (
       <ChangeButtons target={{ ids }} noun={`${formatCount(ids.length)} selected`} onConfirmed={selection.clear} />
     ) : (
-      filter.search !== undefined && page.total > 0 && <ChangeButtons target={filter} noun="all matches" />
+      filter.search !== undefined &&
+      page.total > 0 && (
+        <WhenApplied>
+          <ChangeButtons target={filter} noun="all matches" />
+        </WhenApplied>
+      )
     );
   return (
     <Card title="Letters" note={`${formatCount(page.total)} in topic order`} actions={actions} flush>

@@ -1,10 +1,11 @@
 // The parts that the lists of groups and letters share. Their search and page number are in the URL.
 import type { ComponentChildren, VNode } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { IndexStatus, LetterFilter, Page } from '../../src/operations/dead-letters/browsing/types.js';
 import { formatCount } from '../frame/format.js';
 import { Empty, Field, Notice } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
+import { SearchForm, filtersOf, type Filters } from '../frame/search-form.js';
 import { usePoll, type Poll } from '../frame/use-poll.js';
 
 const PAGE_SIZE = 25;
@@ -16,13 +17,21 @@ export interface Place {
   readonly query: URLSearchParams;
 }
 
-/** Keeps the previous page until the next one arrives, so that the pager keeps the focus. */
+/**
+ * Keeps the previous page until the next one arrives, so that the pager keeps the focus. Goes to the last page if the
+ * list has become too short for the current one.
+ */
 export function usePage<T extends Page<unknown>>(
   path: string | undefined,
   filter: Omit<LetterFilter, 'ids'>,
   place: Place,
 ): Poll<T> {
   const poll = usePoll<T>(path, { ...filter, ...rangeOf(place) }, pollInterval);
+  const total = poll.data?.status.isComplete ? poll.data.total : Infinity;
+  const isPastEnd = rangeOf(place).offset >= Math.max(1, total);
+  useLayoutEffect(() => {
+    if (isPastEnd) navigate(hrefOfPage(place, lastPageOf(total)), { replace: true });
+  }, [isPastEnd]);
   const previous = useRef<T | undefined>(undefined);
   if (poll.data !== undefined || poll.error !== undefined || path === undefined) previous.current = poll.data;
   return { ...poll, data: previous.current };
@@ -33,10 +42,12 @@ function rangeOf({ query }: Place): { offset: number; limit: number } {
   return { offset: Number.isSafeInteger(page) && page > 0 ? (page - 1) * PAGE_SIZE : 0, limit: PAGE_SIZE };
 }
 
-/** Returns to the first page unless `changes` has one. An empty value removes its parameter. */
-export function changeQuery({ path, query }: Place, changes: Record<string, string>): void {
-  const entries = Object.entries({ ...Object.fromEntries(query), page: '', ...changes });
-  navigate(href(path, Object.fromEntries(entries.filter(([, value]) => value !== ''))));
+function lastPageOf(total: number): number {
+  return Math.max(1, Math.ceil(total / PAGE_SIZE));
+}
+
+function hrefOfPage({ path, query }: Place, page: number): string {
+  return href(path, { ...Object.fromEntries(query), page });
 }
 
 export function pollInterval({ status }: Page<unknown>): number {
@@ -80,38 +91,28 @@ export function Nothing({
 }
 
 export function Search({ place, children }: { place: Place; children?: ComponentChildren }): VNode {
-  const current = place.query.get('search') ?? '';
-  const [text, setText] = useState(current);
-  useLayoutEffect(() => setText(current), [current]);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    changeQuery(place, { search: text.trim() });
-  };
+  const search = (form: FormData): void => navigate(href(place.path, filtersOf(Object.fromEntries(form) as Filters)));
   return (
-    <form class="toolbar letters-search" role="search" onSubmit={submit}>
+    <SearchForm class="letters-search" values={Object.fromEntries(place.query)} onSearch={search}>
       {children}
       <Field label="Find letters">
-        <input
-          type="search"
-          placeholder="Key, id or reason"
-          value={text}
-          onInput={(event) => setText(event.currentTarget.value)}
-        />
+        <input type="search" name="search" placeholder="Key, id or reason" />
       </Field>
       <button type="submit">Search</button>
-    </form>
+    </SearchForm>
   );
 }
 
 export function Pager({ place, total }: { place: Place; total: number }): VNode | null {
   const current = rangeOf(place).offset / PAGE_SIZE + 1;
-  const last = Math.max(1, Math.ceil(total / PAGE_SIZE));
+  // The total still grows during a scan.
+  const last = Math.max(current, lastPageOf(total));
   if (current === 1 && last === 1) return null;
   const button = (label: string, wanted: number): VNode => {
     const page = Math.min(last, Math.max(1, wanted));
     // A disabled button would lose the keyboard focus.
     return (
-      <button type="button" aria-disabled={page === current} onClick={() => changeQuery(place, { page: String(page) })}>
+      <button type="button" aria-disabled={page === current} onClick={() => navigate(hrefOfPage(place, page))}>
         {label}
       </button>
     );

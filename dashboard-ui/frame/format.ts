@@ -48,11 +48,16 @@ export function formatZone(ms: number): string {
   return minutes === 0 ? 'UTC' : `UTC${minutes > 0 ? '+' : '-'}${offset}`;
 }
 
+/** Local time, such as `2025-03-01T14:05:09.000`. Undefined for an invalid time. */
+export function toLocalIso(ms: number): string | undefined {
+  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
+  return Number.isNaN(local.getTime()) ? undefined : local.toISOString().slice(0, -1);
+}
+
 /** Local time, such as `2025-03-01 14:05:09 UTC+01:00`. */
 export function formatTime(ms: number): string {
-  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
-  if (Number.isNaN(local.getTime())) return UNKNOWN;
-  return `${local.toISOString().replace('T', ' ').slice(0, -5)} ${formatZone(ms)}`;
+  const local = toLocalIso(ms);
+  return local === undefined ? UNKNOWN : `${local.replace('T', ' ').slice(0, -4)} ${formatZone(ms)}`;
 }
 
 /** Such as `5 min ago` or `in 2 h`. */

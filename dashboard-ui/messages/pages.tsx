@@ -6,10 +6,10 @@ import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatTime, plural, shortTopic } from '../frame/format.js';
 import { Card, Empty, Facts, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
-import { href, navigate, type Page, type PageProps } from '../frame/router.js';
+import { href, type Page, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
-import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { usePoll } from '../frame/use-poll.js';
+import { FindForm } from './find-form.js';
 import { Notes, RetriesPage, SCAN_INTERVAL_MS } from './repairs.js';
 import { ReplayAction, ReplayProgress } from './replay.js';
 import { HandlerLink, HandlerName, retriesHref, useHandlerLabel } from '../frame/handler-name.js';
@@ -28,11 +28,6 @@ function MessagesPage({ query }: PageProps): VNode {
       {shortTopic(topic)}
     </option>
   ));
-  const search = (event: Event): void => {
-    event.preventDefault();
-    navigate(href(['messages'], readFormWithRange(new FormData(event.target as HTMLFormElement))));
-    poll.refresh();
-  };
   return (
     <>
       <PageHeader title="Messages">
@@ -55,19 +50,7 @@ function MessagesPage({ query }: PageProps): VNode {
         <ReplayAction handlers={handlers} />
       </PageHeader>
       <ReplayProgress />
-      <form class="toolbar" role="search" onSubmit={search}>
-        <Field label="Key or id">
-          <input name="term" defaultValue={query.get('term') ?? ''} />
-        </Field>
-        <Field label="Topic">
-          <select name="topic">
-            <option value="">All topics</option>
-            {options}
-          </select>
-        </Field>
-        <TimeRangeFields />
-        <button type="submit">Find</button>
-      </form>
+      <FindForm query={query} topics={topics} onFind={poll.refresh} />
       <Loaded poll={poll}>{(result) => <MessageList {...result} />}</Loaded>
       <Card title="Waiting retries">
         <div class="row">

@@ -1,22 +1,20 @@
 // Lists workflows. The filters and the position are in the URL.
 import type { VNode } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
 import type { WorkflowList, WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
 import { formatDuration, plural } from '../frame/format.js';
-import { Card, Empty, Field, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
+import { Card, Empty, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';
+import { WhenApplied, filtersOf, type Filters } from '../frame/search-form.js';
 import { selectionColumn, useSelection } from '../frame/selection.js';
 import { useSession } from '../frame/session.js';
 import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
 import { BulkActions } from './bulk-actions.js';
-import { ATTRIBUTE, STATUS_TONES, StateBadge, WorkflowLink } from './labels.js';
+import { FilterForm, readFilters } from './filters.js';
+import { StateBadge, WorkflowLink } from './labels.js';
 import { StartAction } from './start-action.js';
 import { StatusCounts } from './status-counts.js';
 import { TypePauseAction } from './repair-controls.js';
-import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
-
-type Filters = Readonly<Record<string, string | undefined>>;
 
 const COLUMNS: readonly Column<WorkflowRow>[] = [
   {
@@ -50,8 +48,13 @@ const COLUMNS: readonly Column<WorkflowRow>[] = [
 
 export function SearchPage({ query }: PageProps): VNode {
   const names = usePoll<readonly string[]>('workflows/names', {}, 10_000).data;
-  const list = usePoll<WorkflowList>('workflows', query);
-  const filters = Object.fromEntries([...query].filter(([key]) => !key.startsWith('after')));
+  const filters = readFilters(query);
+  const position = filtersOf({
+    afterMs: query.get('afterMs'),
+    afterName: query.get('afterName'),
+    afterId: query.get('afterId'),
+  });
+  const list = usePoll<WorkflowList>('workflows', { ...filters, ...position });
   const { readOnly } = useSession();
   const selection = useSelection(query.toString());
   const listed = list.data?.rows ?? [];
@@ -67,11 +70,11 @@ export function SearchPage({ query }: PageProps): VNode {
   return (
     <>
       <PageHeader title="Workflows" subtitle="From the workflow store, across all workers">
-        {names !== undefined && names.length > 0 && <StartAction names={names} />}
+        {names !== undefined && names.length > 0 && <StartAction names={names} chosen={filters['name']} />}
         {filters['name'] && <TypePauseAction name={filters['name']} />}
       </PageHeader>
-      <SearchForm filters={filters} names={names ?? []} />
-      <StatusCounts name={filters['name']} />
+      <FilterForm filters={filters} names={names ?? []} />
+      <StatusCounts filters={filters} />
       {list.data?.stoppedAt && (
         <Notice tone="warn">The search has checked only some of the running workflows. Next page continues it.</Notice>
       )}
@@ -80,7 +83,15 @@ export function SearchPage({ query }: PageProps): VNode {
         note={list.data && `${plural(list.data.rows.length, 'workflow')} on this page, newest first`}
         actions={
           <>
-            <BulkActions selected={selected} filters={filters} onDone={selection.clear} />
+            <WhenApplied>
+              {/* The key closes a dialog whose filters no longer apply. */}
+              <BulkActions
+                key={JSON.stringify(filters)}
+                selected={selected}
+                filters={filters}
+                onDone={selection.clear}
+              />
+            </WhenApplied>
             <Pager filters={filters} list={list.data} isFirst={!query.has('afterMs')} />
           </>
         }
@@ -107,78 +118,6 @@ function keyOf({ name, id }: WorkflowRow): string {
 
 function show(filters: Filters): void {
   navigate(href(['workflows'], filters));
-}
-
-function SearchForm({ filters, names }: { readonly filters: Filters; readonly names: readonly string[] }): VNode {
-  const [id, setId] = useState('');
-  const [attribute, setAttribute] = useState('');
-  useLayoutEffect(() => setId(filters['id'] ?? ''), [filters['id']]);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    const [key, value] = attribute.split(/=(.*)/);
-    setAttribute('');
-    const { sinceMs, untilMs } = readFormWithRange(new FormData(event.target as HTMLFormElement));
-    show({
-      ...filters,
-      sinceMs: sinceMs?.toString(),
-      untilMs: untilMs?.toString(),
-      id: id.trim() || undefined,
-      ...(key && { [ATTRIBUTE + key.trim()]: value?.trim() }),
-    });
-  };
-  const choice = (key: string, options: readonly string[]): VNode => (
-    <select
-      value={filters[key] ?? ''}
-      onChange={(event) => show({ ...filters, [key]: event.currentTarget.value || undefined })}
-    >
-      <option value="">All</option>
-      {options.map((option) => (
-        <option key={option}>{option}</option>
-      ))}
-    </select>
-  );
-  const attributes = Object.keys(filters).filter((key) => key.startsWith(ATTRIBUTE));
-  return (
-    <form class="toolbar workflow-search" role="search" onSubmit={submit}>
-      <Field label="Id">
-        <input value={id} placeholder="Exact id" onInput={(event) => setId(event.currentTarget.value)} />
-      </Field>
-      <Field label="Workflow">{choice('name', names)}</Field>
-      <Field label="Status">{choice('status', Object.keys(STATUS_TONES))}</Field>
-      <Field label="Attribute">
-        <input
-          value={attribute}
-          placeholder="name=value"
-          pattern="[^=]+=.*"
-          title="name=value"
-          onInput={(event) => setAttribute(event.currentTarget.value)}
-        />
-      </Field>
-      <TimeRangeFields />
-      <label class="row workflow-failing">
-        <input
-          type="checkbox"
-          checked={filters['failing'] === 'true'}
-          onChange={(event) => show({ ...filters, failing: event.currentTarget.checked ? 'true' : undefined })}
-        />
-        Has a failing step
-      </label>
-      <button type="submit" class="primary">
-        Search
-      </button>
-      {attributes.map((key) => (
-        <a key={key} class="button workflow-filter" href={href(['workflows'], { ...filters, [key]: undefined })}>
-          <span class="visually-hidden">Remove </span>
-          {key.slice(ATTRIBUTE.length)}={filters[key]} <span aria-hidden="true">×</span>
-        </a>
-      ))}
-      {Object.keys(filters).length > 0 && (
-        <a class="button" href={href(['workflows'])}>
-          Clear
-        </a>
-      )}
-    </form>
-  );
 }
 
 interface PagerProps {

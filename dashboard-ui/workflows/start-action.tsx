@@ -5,11 +5,19 @@ import { post } from '../frame/api.js';
 import { Field } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
 
-export function StartAction({ names }: { readonly names: readonly string[] }): VNode {
+interface Props {
+  readonly names: readonly string[];
+  /** The type that the form offers first. */
+  readonly chosen: string | undefined;
+}
+
+export function StartAction({ names, chosen }: Props): VNode {
   const start = async (form: FormData): Promise<void> => {
     const fields = Object.fromEntries(form) as Record<'name' | 'id', string>;
-    await post('workflows/start', fields);
-    navigate(href(['workflows', fields.name, fields.id]));
+    // The search trims an id too.
+    const id = fields.id.trim();
+    await post('workflows/start', { ...fields, id });
+    navigate(href(['workflows', fields.name, id]));
   };
   return (
     <Action
@@ -20,13 +28,15 @@ export function StartAction({ names }: { readonly names: readonly string[] }): V
     >
       <Field label="Type">
         <select name="name">
-          {names.map((name) => (
-            <option key={name}>{name}</option>
-          ))}
+          {names
+            .toSorted((a, b) => Number(b === chosen) - Number(a === chosen))
+            .map((name) => (
+              <option key={name}>{name}</option>
+            ))}
         </select>
       </Field>
       <Field label="New id">
-        <input name="id" required autocomplete="off" />
+        <input name="id" required pattern=".*\S.*" autocomplete="off" />
       </Field>
       <Field label="Input" hint="JSON. Leave it empty to send no input.">
         <textarea name="input" rows={5} spellcheck={false} />

@@ -1,22 +1,22 @@
-// The number of workflows with each status. Each count links to its workflows.
+// The number of workflows with each status that match the other filters. Each count links to its workflows.
 import type { VNode } from 'preact';
 import type { StatusCount } from '../../src/operations/workflows/workflow-operations.js';
 import { formatCount } from '../frame/format.js';
 import { href } from '../frame/router.js';
+import type { Filters } from '../frame/search-form.js';
 import { usePoll } from '../frame/use-poll.js';
 
-/** @param name one workflow, instead of all. */
-export function StatusCounts({ name }: { readonly name: string | undefined }): VNode | null {
+export function StatusCounts({ filters }: { readonly filters: Filters }): VNode | null {
   const { data, error } = usePoll<readonly StatusCount[]>(
     'workflows/counts',
-    name === undefined ? {} : { name },
+    { ...filters, status: undefined },
     15_000,
   );
   if (data === undefined || error !== undefined) return null;
   return (
     <nav class="row" aria-label="Counts">
       {data.map(({ status, count, isCapped, queued }) => (
-        <a key={status} class="button" href={href(['workflows'], { name, status })}>
+        <a key={status} class="button" href={href(['workflows'], { ...filters, status })}>
           {`${formatCount(count)}${isCapped ? '+' : ''} ${status}`}
           {queued !== undefined && ` (${formatCount(queued)} queued)`}
         </a>
