@@ -17,7 +17,10 @@ export function watchSignInLinks(): void {
 
 async function signIn(linked: string): Promise<void> {
   const previous = token.value;
-  if (previous === '' || previous === linked) return saveToken(linked);
+  if (previous === '' || previous === linked) {
+    saveToken(linked);
+    return;
+  }
   // Only this tab uses the new token until the server has accepted it.
   token.set(linked);
   try {

@@ -142,8 +142,9 @@ function describeCancellation({ status, stuck }: WorkflowView): string {
   if (status === 'blocked') {
     return 'The workflow is blocked, so it may compensate nothing until you deploy a fix. The cancellation is stored for then.';
   }
-  if (status !== 'stuck')
+  if (status !== 'stuck') {
     return 'The workflow stops waiting, cancels its children and compensates its completed steps.';
+  }
   return stuck?.steps.every(({ kind }) => kind === 'held-step')
     ? 'The workflow cancels its children and compensates its completed steps. If a held step has a compensation, the workflow first waits for your answer about that step.'
     : 'The workflow is stuck in a rollback, and compensates nothing more until you answer its question.';

@@ -68,7 +68,7 @@ it('no retry, fork or cancellation can be confirmed before its preview', async (
     const released = new Promise<void>((resolve) => (release = resolve));
     await page.route(/workflows\/(repeats|selection)/, (route) => released.then(() => route.continue()));
     await button(page, name).click();
-    await dialog.getByText('Checking what this will do').waitFor();
+    await dialog.getByText('Checking what this will do').first().waitFor();
     expect(await confirmButton(page).isDisabled(), name).toBe(true);
     release();
     await expect.poll(() => confirmButton(page).isEnabled(), WAIT).toBe(true);
