@@ -46,10 +46,8 @@ function ForkForm({ workflow, row }: Props): VNode {
     <>
       <PauseDelay workflow={workflow} />
       <p>
-        {row
-          ? `A copy runs this ${row.kind}, everything after it and all compensated steps again, with new idempotency keys.`
-          : 'A copy runs the failed and compensated steps again.'}{' '}
-        It keeps the other results, and undoes nothing. This workflow does not change.
+        {describeRepeatedWork(row, choice.from)} It keeps the other results, and undoes nothing. This workflow does not
+        change.
       </p>
       <Field label="New id">
         <input name="forkId" required autocomplete="off" />
@@ -69,4 +67,10 @@ function ForkForm({ workflow, row }: Props): VNode {
       <RerunNotice preview={preview} />
     </>
   );
+}
+
+function describeRepeatedWork(row: Props['row'], from: string): string {
+  if (row === undefined && from === '') return 'A copy runs the failed and compensated steps again.';
+  const start = row ? `this ${row.kind}` : 'the chosen step';
+  return `A copy runs ${start}, everything after it and all compensated steps again, with new idempotency keys.`;
 }

@@ -53,32 +53,27 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForwar
           {
             header: 'Step',
             cell: (step) => (
-              <>
-                {nameStuckStep(step)}
-                <div class="muted">
+              <div class="stack">
+                <strong>{nameStuckStep(step)}</strong>
+                <div>
                   {QUESTION_BY_KIND[step.kind]}
                   {step.kind === 'unknown-effect' && canGoForward && ' Retry goes forward with the same key instead.'}
                 </div>
-              </>
-            ),
-          },
-          { header: 'Idempotency key', cell: ({ idempotencyKey }) => <span class="mono">{idempotencyKey}</span> },
-          {
-            header: 'Answer',
-            cell: (step) => (
-              <div class="row">
-                {step.marks.map((mark) => (
-                  <MarkAction
-                    key={mark}
-                    label={`Mark as ${mark}`}
-                    mark={mark}
-                    searches={searches}
-                    stepNumber={step.stepNumber}
-                  />
-                ))}
+                <div class="row">
+                  {step.marks.map((mark) => (
+                    <MarkAction
+                      key={mark}
+                      label={`Mark as ${mark}`}
+                      mark={mark}
+                      searches={searches}
+                      stepNumber={step.stepNumber}
+                    />
+                  ))}
+                </div>
               </div>
             ),
           },
+          { header: 'Idempotency key', cell: ({ idempotencyKey }) => <span class="mono">{idempotencyKey}</span> },
         ]}
       />
     </Card>
