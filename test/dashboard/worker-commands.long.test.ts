@@ -82,6 +82,43 @@ it('`pulsework pause` acts on the deployment of its config, and refuses to guess
   expect(runtimes.map((each) => each.health()[0]?.state)).toEqual(['paused', 'running']);
 });
 
+const renamedCharge = defineHandler({
+  name: 'charge',
+  source: 'orders',
+  subscription: 'renamed',
+  handle: () => success(),
+});
+
+it('`pulsework pause` and `resume` pass over the pause of a subscription that a deploy has renamed', async () => {
+  const { setup, run, worker } = await application(renamedCharge);
+  const formerSetup = { ...setup, config: { ...setup.config, handlers: [charge] } };
+  expect((await runCli(['pause', 'charge'], formerSetup)).code).toBe(0);
+  const runtime = await worker();
+  await expect.poll(async () => (await run('status')).stdout, WAIT).toMatch(/charge.* running +1/);
+
+  expect(await run('pause', 'charge')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('does not apply to the charge with the subscription "billing"'),
+  });
+  expect(runtime.health()[0]?.state).toBe('paused');
+  expect((await run('resume', 'charge')).code).toBe(0);
+  expect(runtime.health()[0]?.state).toBe('running');
+});
+
+it("`pulsework pause` needs --subscription while a worker runs the handler under another name than the config's", async () => {
+  const { setup, run, worker } = await application(renamedCharge);
+  const formerSetup = { ...setup, config: { ...setup.config, handlers: [charge] } };
+  const runtime = await worker();
+  await expect.poll(async () => (await run('status')).stdout, WAIT).toMatch(/charge +running +1/);
+
+  expect(await runCli(['pause', 'charge'], formerSetup)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('pass --subscription with one of'),
+  });
+  expect((await runCli(['pause', 'charge', '--subscription', 'renamed'], formerSetup)).code).toBe(0);
+  expect(runtime.health()[0]?.state).toBe('paused');
+});
+
 it('`pulsework release` and `skip` unblock a key, and fail if no such key is blocked', async () => {
   const handled: unknown[] = [];
   let isBroken = true;

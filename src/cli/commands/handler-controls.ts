@@ -140,8 +140,11 @@ function explainResult(cli: Cli, row: HandlerRow, request: CommandAction, result
 
 function nameOtherDeployments({ out }: Cli, rows: readonly HandlerRow[], own: HandlerRow, action: string): void {
   for (const other of rows) {
-    if (other !== own && other.handler === own.handler && other.subscription === own.subscription) {
-      out.printToStderr(`The ${action} does not apply to the ${own.handler} that reads ${other.sources?.join(', ')}.`);
-    }
+    if (other === own || other.handler !== own.handler) continue;
+    const difference =
+      other.subscription === own.subscription
+        ? `that reads ${other.sources?.join(', ')}`
+        : `with the subscription "${other.subscription}"`;
+    out.printToStderr(`The ${action} does not apply to the ${own.handler} ${difference}.`);
   }
 }

@@ -16,11 +16,15 @@ export function findHandler(
   const named = rows.filter((row) => row.handler === name && (subscription ?? row.subscription) === row.subscription);
   const [only, other] = named;
   if (only !== undefined && other === undefined) return only;
+  const own = named.find((row) => findPlan(plans, row) !== undefined);
+  // A rename leaves the pause and the last reports of the former subscription behind, but no worker.
+  if (own !== undefined && named.every((row) => row.subscription === own.subscription || row.figures === undefined)) {
+    return own;
+  }
   if (only !== undefined && named.every((row) => row.subscription === only.subscription)) {
     // Without a config, the pause of a handler that no longer runs must not get in the way.
     const [running, second] = named.filter(({ figures }) => figures !== undefined);
-    const own = named.find((row) => findPlan(plans, row) !== undefined) ?? (second === undefined ? running : undefined);
-    if (own !== undefined) return own;
+    if (running !== undefined && second === undefined) return running;
     throw new PulseworkError(
       'CONFIGURATION_INVALID',
       `several deployments have a handler "${name}"; pass --config with the config of one, or give that config to Handlers`,

@@ -54,6 +54,31 @@ const stillReading: Drill = {
   },
 };
 
+const pausedUnderBothNames: Drill = {
+  title: 'a handler is paused and resumed after each rename, although its other subscription is still paused',
+  sections: [HEADING],
+  service,
+  async run(site) {
+    const section = site.section(HEADING);
+    await chargeOldOrders(site);
+    const healthy = keepCharging(site);
+    await site.run('pulsework pause Billing.charge --reason "before the rename"');
+    await pauseWhileReading(site, 'renamed');
+
+    await site.deploy('billing');
+    await site.run('pulsework resume Billing.charge');
+    await deleteSubscription(site, 'renamed');
+    const forgetPause = section.block(2);
+    await site.paste(forgetPause, { names: { 'other-name': 'renamed' } });
+    await site.paste(forgetPause, { names: { 'other-name': 'renamed' }, mayFail: true });
+
+    await site.run('pulsework status --strict');
+    await healthy.audit();
+    await untilNoBacklog(site, 'orders', 'billing');
+    await site.expectEffects({ ...each(OLD_ORDERS, ['charge']), 'old-1': ['charge', 'charge'] });
+  },
+};
+
 const caughtUp: Drill = {
   title: 'a renamed subscription that has caught up is kept, so the messages since the deploy run once',
   sections: [HEADING],
@@ -121,4 +146,4 @@ const newHandler: Drill = {
   },
 };
 
-export const NEW_SUBSCRIPTIONS: readonly Drill[] = [stillReading, caughtUp, newHandler];
+export const NEW_SUBSCRIPTIONS: readonly Drill[] = [stillReading, pausedUnderBothNames, caughtUp, newHandler];
