@@ -45,7 +45,7 @@ export const missingMessage: Drill = {
     assert.match(await find('keyed-1'), /waiting/);
     assert.doesNotMatch(await find('keyless-1'), /waiting/);
     // A reader who checks only the producer finds no fault there, and the order keeps waiting.
-    if (section.says(/`find` shows nothing \|.*\| Check the trigger/)) {
+    if (section.says('`find` shows nothing | Check the trigger')) {
       assert.match(await site.run('pulsework status'), /checkout:orders.*paused/);
       await site.run(`pulsework resume ${CHECKOUT_TRIGGER}`);
     }
