@@ -6,5 +6,4 @@ import { REDRIVES } from './repair-dead-letters/redrives.js';
 
 export const repairDeadLetters: PageDrills = {
   drills: [...REDRIVES, ...PURGES, JAVA_LETTERS],
-  withoutProcedure: { 'Repair dead letters': 'It says what the page covers.' },
 };

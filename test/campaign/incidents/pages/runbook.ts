@@ -33,5 +33,4 @@ const workerRole: Drill = {
 
 export const runbook: PageDrills = {
   drills: [workerRole],
-  withoutProcedure: { Messages: 'It is a table of symptoms and links.' },
 };
