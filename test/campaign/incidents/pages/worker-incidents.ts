@@ -66,7 +66,7 @@ const dependencyDown: Drill = {
     await site.publish('bills', 'early-bill');
     await site.publish('orders', 'early-order');
     await site.untilLetters('bills', 'billing', 1);
-    await site.untilStatus('checkout', 'early-order', 'failed');
+    await site.untilStatus('checkout', 'early-order', 'stuck');
 
     await site.pasteTwice(section.block(0));
     await site.publish('bills', 'late-bill');
@@ -80,10 +80,10 @@ const dependencyDown: Drill = {
     endOutage();
     await site.pasteTwice(section.block(1));
     await site.pasteTwice(section.block(2));
+    await site.run('pulsework workflows retry checkout early-order --yes');
     await site.expectEffects({
       ...each(['early-bill', 'late-bill'], ['charge']),
-      'early-order': ['reserve', 'release'],
-      'late-order': ['reserve', 'charge'],
+      ...each(['early-order', 'late-order'], ['reserve', 'charge']),
     });
   },
 };
@@ -149,11 +149,12 @@ const waitingRetries: Drill = {
     await untilBackoffs(site, 'failing', 2);
     await site.paste(block);
     await site.untilLetters('documents', 'index', 1);
+    await site.untilStatus('ingest', 'failing-file', 'stuck');
     await site.expectEffects({
       'recovered-document': ['index'],
       'recovered-file': ['reserve', 'index'],
       'failing-document': [],
-      'failing-file': ['reserve', 'release'],
+      'failing-file': ['reserve'],
     });
     section.requireWarning('Do not repeat them while the work still fails', block);
   },
