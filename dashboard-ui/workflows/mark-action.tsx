@@ -1,6 +1,6 @@
 // Marks stuck steps as done or as failed: one step, all steps of a workflow, or those of many workflows. The dialog lists
 // every step that it marks.
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { MarkSelection } from '../../src/operations/workflows/bulk-marks.js';
 import { CONSEQUENCE_BY_MARK, nameStuckStep, warningsAboutMark } from '../../src/operations/workflows/mark-texts.js';
@@ -22,13 +22,15 @@ interface Props {
   /** Without it, the action covers all steps that accept the mark. */
   readonly stepNumber?: number | undefined;
   readonly onDone?: (() => void) | undefined;
+  /** Shown at the top of the dialog. */
+  readonly children?: ComponentChildren;
 }
 
 interface Pending extends MarkSelection {
   readonly choice: { readonly step: string | number } | { readonly allSteps: 'true' };
 }
 
-export function MarkAction({ label, mark, searches, stepNumber, onDone }: Props): VNode {
+export function MarkAction({ label, mark, searches, stepNumber, onDone, children }: Props): VNode {
   const [pending, setPending] = useState<Pending>();
   const open = async (): Promise<void> => {
     const choice = stepNumber === undefined ? ({ allSteps: 'true' } as const) : { step: stepNumber };
@@ -45,27 +47,37 @@ export function MarkAction({ label, mark, searches, stepNumber, onDone }: Props)
   return (
     <>
       <Action label={label} kind="danger" run={open} />
-      {pending && <Confirmation mark={mark} pending={pending} onDone={onDone} onClose={() => setPending(undefined)} />}
+      {pending && (
+        <Confirmation mark={mark} pending={pending} onDone={onDone} onClose={() => setPending(undefined)}>
+          {children}
+        </Confirmation>
+      )}
     </>
   );
 }
 
-interface ConfirmationProps extends Pick<Props, 'mark' | 'onDone'> {
+interface ConfirmationProps extends Pick<Props, 'mark' | 'onDone' | 'children'> {
   readonly pending: Pending;
   readonly onClose: () => void;
 }
 
-function Confirmation({ mark, pending, onDone, onClose }: ConfirmationProps): VNode {
+function Confirmation({ mark, pending, onDone, onClose, children }: ConfirmationProps): VNode {
   const { choice, workflows, skipped, hasMore } = pending;
-  const request = useBulkRequest(`workflows/mark-${mark}-all`, choice, onClose);
+  const targets = workflows.map(({ name, id, createdMs, fingerprint }) => ({ name, id, createdMs, fingerprint }));
+  const request = useBulkRequest({
+    path: `workflows/mark-${mark}-all`,
+    fields: choice,
+    targets,
+    done: 'Marked the steps of',
+    onClose,
+  });
   const rows = workflows.flatMap(({ name, id, steps }) => steps.map((step) => ({ name, id, ...step })));
   const [only] = rows.length === 1 ? rows : [];
   const subject = only
     ? nameStuckStep(only)
     : `${plural(rows.length, 'step')} of ${plural(workflows.length, 'workflow')}`;
   const confirm = async (): Promise<void> => {
-    const targets = workflows.map(({ name, id, createdMs, fingerprint }) => ({ name, id, createdMs, fingerprint }));
-    await request.send(targets, 'Marked the steps of');
+    await request.send();
     onDone?.();
   };
   return (
@@ -77,6 +89,7 @@ function Confirmation({ mark, pending, onDone, onClose }: ConfirmationProps): VN
       onConfirm={confirm}
       onClose={request.close}
     >
+      {children}
       {rows.length > 0 && <p>{CONSEQUENCE_BY_MARK[mark]}</p>}
       {hasMore && (
         <Notice tone="warn">More workflows match than are listed here. Repeat the action for the others.</Notice>
@@ -100,7 +113,7 @@ function Confirmation({ mark, pending, onDone, onClose }: ConfirmationProps): VN
         </div>
       )}
       {rows.length > MAX_STEPS_SHOWN && <p class="muted">and {formatCount(rows.length - MAX_STEPS_SHOWN)} more</p>}
-      {request.sent > 0 && <progress aria-label="Workflows done" value={request.sent} max={workflows.length} />}
+      {request.hasBegun && <progress aria-label="Workflows done" value={request.answered} max={workflows.length} />}
     </Dialog>
   );
 }

@@ -33,13 +33,15 @@ export function SchedulesPage(): VNode {
       <Card flush>
         <Loaded poll={poll}>
           {(rows) => (
-            <Table
-              label="Schedules"
-              rows={rows}
-              rowKey={({ workflow, id }) => `${workflow}/${id}`}
-              columns={COLUMNS}
-              empty={empty}
-            />
+            <div class="schedule-list">
+              <Table
+                label="Schedules"
+                rows={rows}
+                rowKey={({ workflow, id }) => `${workflow}/${id}`}
+                columns={COLUMNS}
+                empty={empty}
+              />
+            </div>
           )}
         </Loaded>
       </Card>
@@ -69,6 +71,10 @@ export function SchedulePage({ params: { name = '', id = '' } }: PageProps): VNo
                 ['When', <span class="mono">{schedule.timing}</span>],
                 ['Next', <Time ms={schedule.nextMs} />],
                 ['Last workflow', lastWorkflow(schedule)],
+                [
+                  'Defined in',
+                  schedule.isInConfig && 'The config of the workers. To delete the schedule, remove it there.',
+                ],
                 ['Overlap', schedule.overlap],
                 ['Catch-up', schedule.catchUp],
                 ['Queued ticks', schedule.queued],
@@ -82,8 +88,9 @@ export function SchedulePage({ params: { name = '', id = '' } }: PageProps): VNo
   );
 }
 
-function statusBadge({ paused, error }: ScheduleRow): VNode {
+function statusBadge({ paused, isTypePaused, error }: ScheduleRow): VNode {
   if (paused) return <Badge tone="warn">paused</Badge>;
+  if (isTypePaused) return <Badge tone="warn">type paused</Badge>;
   return error === undefined ? <Badge tone="good">active</Badge> : <Badge tone="bad">failing</Badge>;
 }
 
@@ -92,43 +99,62 @@ function lastWorkflow({ workflow, lastWorkflowId }: ScheduleRow): VNode {
 }
 
 function ScheduleActions({
-  schedule: { workflow: name, id, paused, queued },
+  schedule: { workflow: name, id, paused, queued, isTypePaused, isInConfig },
 }: {
   readonly schedule: ScheduleRow;
 }): VNode {
   const trigger = async (): Promise<void> => {
     const { workflowId } = await post<{ workflowId: string }>('schedules/trigger', { name, id });
-    toast(`Requested workflow ${workflowId}`);
+    toast(`Requested workflow ${workflowId}${isTypePaused ? '. It waits until the type is unpaused.' : ''}`);
   };
   const remove = async (): Promise<void> => {
     await post('schedules/delete', { name, id });
     navigate(href(['schedules']));
   };
-  const dropsTicks = queued > 0 && !paused;
   // The key closes an open dialog whose meaning has changed.
   return (
     <div class="schedule-actions">
-      <Action
-        key={dropsTicks}
-        label={paused ? 'Resume' : 'Pause'}
-        confirm={dropsTicks ? { title: `Pause ${id}?` } : undefined}
-        run={() => post(paused ? 'schedules/resume' : 'schedules/pause', { name, id })}
-        done={paused ? 'Schedule resumed' : 'Schedule paused'}
-      >
-        <p>Pausing drops the ticks that wait for the previous workflow.</p>
-      </Action>
+      {paused ? (
+        <Action
+          key="resume"
+          label="Resume"
+          confirm={{ title: `Resume ${id}?` }}
+          run={() => post('schedules/resume', { name, id })}
+          done="Schedule resumed"
+        >
+          <p>The schedule starts {name} workflows again, from its next tick.</p>
+        </Action>
+      ) : (
+        <Action
+          key={`pause ${queued > 0}`}
+          label="Pause"
+          confirm={queued > 0 ? { title: `Pause ${id}?` } : undefined}
+          run={() => post('schedules/pause', { name, id })}
+          done="Schedule paused"
+        >
+          <p>Pausing drops the ticks that wait for the previous workflow.</p>
+        </Action>
+      )}
       <Action label="Trigger" confirm={{ title: `Trigger ${id}?` }} run={trigger}>
-        <p>An extra {name} workflow starts now, even if the schedule is paused or its last workflow is unfinished.</p>
+        {isTypePaused ? (
+          <Notice tone="warn">
+            All {name} workflows are paused. The extra workflow waits until the type is unpaused.
+          </Notice>
+        ) : (
+          <p>An extra {name} workflow starts now, even if the schedule is paused or its last workflow is unfinished.</p>
+        )}
       </Action>
-      <Action
-        label="Delete"
-        kind="danger"
-        confirm={{ title: `Delete ${id}?`, label: 'Delete schedule' }}
-        run={remove}
-        done="Schedule deleted"
-      >
-        <p>The schedule starts no more workflows. Those that are running continue.</p>
-      </Action>
+      {!isInConfig && (
+        <Action
+          label="Delete"
+          kind="danger"
+          confirm={{ title: `Delete ${id}?`, label: 'Delete schedule' }}
+          run={remove}
+          done="Schedule deleted"
+        >
+          <p>The schedule starts no more workflows. Those that are running continue.</p>
+        </Action>
+      )}
     </div>
   );
 }

@@ -1,8 +1,8 @@
 // Lists workflows. The filters and the position are in the URL.
 import type { VNode } from 'preact';
-import type { WorkflowList, WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
+import type { ListedWorkflow, WorkflowList } from '../../src/dashboard/routes/workflow-list.js';
 import { formatDuration, plural } from '../frame/format.js';
-import { Card, Empty, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
+import { Badge, Card, Empty, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';
 import { WhenApplied, filtersOf, type Filters } from '../frame/search-form.js';
 import { selectionColumn, useSelection } from '../frame/selection.js';
@@ -11,12 +11,13 @@ import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
 import { BulkActions } from './bulk-actions.js';
 import { FilterForm, readFilters } from './filters.js';
-import { StateBadge, WorkflowLink } from './labels.js';
+import { WorkflowLink } from './labels.js';
+import { RunBadges } from './run-state.js';
 import { StartAction } from './start-action.js';
 import { StatusCounts } from './status-counts.js';
 import { TypePauseAction } from './repair-controls.js';
 
-const COLUMNS: readonly Column<WorkflowRow>[] = [
+const COLUMNS: readonly Column<ListedWorkflow>[] = [
   {
     header: 'Id',
     cell: ({ name, id, detail, hasFailingStep }) => (
@@ -32,7 +33,7 @@ const COLUMNS: readonly Column<WorkflowRow>[] = [
       </>
     ),
   },
-  { header: 'Status', cell: ({ status }) => <StateBadge state={status} /> },
+  { header: 'Status', cell: statusCell },
   { header: 'Workflow', cell: ({ name }) => <span class="nowrap">{name}</span> },
   { header: 'Started', cell: ({ createdMs }) => <Time ms={createdMs} /> },
   { header: 'Duration', numeric: true, cell: (row) => formatDuration(row.endedMs && row.endedMs - row.createdMs) },
@@ -98,13 +99,15 @@ export function SearchPage({ query }: PageProps): VNode {
       >
         <Loaded poll={list}>
           {({ rows }) => (
-            <Table
-              label="Workflows"
-              rows={rows}
-              rowKey={keyOf}
-              columns={readOnly ? COLUMNS : [selectionColumn(selection, rows, keyOf), ...COLUMNS]}
-              empty={empty}
-            />
+            <div class="workflow-list">
+              <Table
+                label="Workflows"
+                rows={rows}
+                rowKey={keyOf}
+                columns={readOnly ? COLUMNS : [selectionColumn(selection, rows, keyOf), ...COLUMNS]}
+                empty={empty}
+              />
+            </div>
           )}
         </Loaded>
       </Card>
@@ -112,7 +115,17 @@ export function SearchPage({ query }: PageProps): VNode {
   );
 }
 
-function keyOf({ name, id }: WorkflowRow): string {
+function statusCell(row: ListedWorkflow): VNode {
+  return (
+    <div class="workflow-badges">
+      <RunBadges workflow={row} />
+      {row.hasCancellation && <Badge tone="info">cancellation pending</Badge>}
+      {row.hasPendingResume && <Badge tone="info">resume pending</Badge>}
+    </div>
+  );
+}
+
+function keyOf({ name, id }: ListedWorkflow): string {
   return `${name}/${id}`;
 }
 

@@ -145,6 +145,26 @@ describe('`resume-all`', () => {
   });
 });
 
+it('`cancel-all` counts the stored cancellation of a blocked run, and says that it waits', async () => {
+  const { api, contracts, store, superviseUntilBlocked } = await supervisedFleet(({ loop }) => [
+    define('approval', async (flow) => {
+      await flow.sleep('remind', seconds(1));
+      await loop();
+    }),
+  ]);
+  await api.start('approval', { id: 'a', input: null });
+  await superviseUntilBlocked();
+  const setup = { env: { PULSAR_URL: dev.serviceUrl }, config: { workflows: { store, definitions: contracts } } };
+  const cancelAll = () => runCli(['workflows', 'cancel-all', 'approval', '--yes'], setup);
+
+  expect(await cancelAll()).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('Requested the cancellation of 1 workflow.'),
+    stderr: expect.stringContaining('Waiting: workflow "approval" "a" is blocked'),
+  });
+  expect((await cancelAll()).stderr).toContain('Left out a: an earlier request is still waiting.');
+});
+
 it('a repeated `start` advises only to read the run', async () => {
   const { run } = await withOrders('plain');
 

@@ -1,0 +1,46 @@
+// Adds to the selection of a bulk action what each request will have to wait for.
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
+import type { BulkAction } from '../../operations/workflows/bulk-actions.js';
+import {
+  selectWorkflows,
+  type SelectedWorkflow,
+  type SelectionFilter,
+  type WorkflowSelection,
+} from '../../operations/workflows/bulk-selection.js';
+import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+
+/** Why a stored request has no effect yet. */
+export type Delay = 'paused' | 'type-paused' | 'blocked' | 'stuck';
+
+export interface BulkPreview extends WorkflowSelection {
+  readonly workflows: readonly (SelectedWorkflow & { readonly delay?: Delay | undefined })[];
+}
+
+export async function previewBulkAction(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  filter: SelectionFilter,
+): Promise<BulkPreview> {
+  const selection = await selectWorkflows(operations, action, filter);
+  const pausedTypes = await operations.listPausedTypes();
+  const workflows: BulkPreview['workflows'][number][] = [];
+  for (const workflow of selection.workflows) {
+    const delay = pausedTypes.includes(workflow.name)
+      ? 'type-paused'
+      : await findOwnDelay(operations, action, workflow);
+    workflows.push({ ...workflow, delay });
+  }
+  return { ...selection, workflows };
+}
+
+async function findOwnDelay(
+  operations: WorkflowOperations,
+  action: BulkAction,
+  { name, id, status }: SelectedWorkflow,
+): Promise<Delay | undefined> {
+  // These leave out a paused workflow, and are the remedy for the other states.
+  if (action === 'resume' || action === 'retry') return undefined;
+  if (status === 'blocked') return status;
+  if (await operations.isPaused({ name, id }).catch(ignoreDamagedOrUnreadable)) return 'paused';
+  return status === 'stuck' && action === 'cancel' ? status : undefined;
+}
