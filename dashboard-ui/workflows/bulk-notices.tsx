@@ -2,9 +2,10 @@
 import type { VNode } from 'preact';
 import type { LeftOutWorkflow } from '../../src/operations/workflows/bulk-selection.js';
 import type { WorkflowKey } from '../../src/ports/workflow-store.js';
+import { describeKey } from '../../src/workflow/define/workflow-errors.js';
 import { plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
-import { MergedNotices, listSubjects } from '../frame/preview.js';
+import { MergedNotices } from '../frame/preview.js';
 import type { BulkPlan } from './bulk-preview.js';
 import { describeDelay } from './bulk-result.js';
 import { SecondCancellation, StepsAtRisk } from './cancel-warning.js';
@@ -55,7 +56,7 @@ export function Omissions({ plan }: Props): VNode {
   const refusals = refused.map(({ name, id, reason }) => ({
     subject: id,
     // Without the id, equal refusals can be merged.
-    text: `left out, because ${reason.replace(`workflow ${JSON.stringify(name)} ${JSON.stringify(id)}`, 'the workflow')}.`,
+    text: `left out, because ${reason.replace(`workflow ${describeKey({ name, id })}`, 'the workflow')}.`,
   }));
   return (
     <>
@@ -86,7 +87,7 @@ function LeftOut({ workflows, cause, advice }: LeftOutProps): VNode | null {
   if (workflows.length === 0) return null;
   return (
     <Notice tone="warn">
-      Left out because {cause}: {listSubjects(workflows.map(({ id }) => id))}. {advice}
+      Left out because {cause}: {workflows.map(({ id }) => id).join(', ')}. {advice}
     </Notice>
   );
 }
