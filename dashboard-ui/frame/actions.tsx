@@ -80,7 +80,7 @@ export function Action({ label, run, done, kind, disabled, confirm, children }: 
   };
   return (
     <>
-      <button type="button" class={kind} disabled={disabled} aria-disabled={busy} onClick={click}>
+      <button type="button" class={kind} disabled={disabled} aria-disabled={busy || undefined} onClick={click}>
         {label}
       </button>
       {asking && confirm && (

@@ -16,7 +16,12 @@ const HEADLINES: Partial<Record<WorkflowView['status'], string>> = {
   blocked: 'The workflow is blocked until you deploy a fix',
 };
 
-export function RunBadges({ workflow: { status, endedMs, isPaused, isTypePaused } }: Props): VNode {
+export function RunBadges({
+  workflow,
+}: {
+  readonly workflow: Pick<WorkflowView, 'status' | 'endedMs' | 'isPaused' | 'isTypePaused'>;
+}): VNode {
+  const { status, endedMs, isPaused, isTypePaused } = workflow;
   return (
     <>
       <StateBadge state={status} />

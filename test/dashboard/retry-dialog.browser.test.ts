@@ -58,7 +58,8 @@ test('the retry dialogs keep finished work on request, and name the compensated 
   await page.goto(`${board.url}#/workflows`);
   await page.getByRole('button', { name: 'Retry all matches' }).click();
   await dialog.getByText('step "pack B" has finished').waitFor();
-  await dialog.getByRole('button', { name: 'Keep their finished work' }).click();
+  await dialog.getByLabel('Keep the finished work').check();
+  await dialog.getByRole('button', { name: 'Preview this choice' }).click();
   await dialog.getByText('Compensated work of 1 ended workflow runs again: step "charge B".').waitFor();
   await dialog.getByRole('button', { name: 'Retry 1 workflow' }).click();
   await reaches('purchase', 'B', 'completed');

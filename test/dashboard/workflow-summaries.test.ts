@@ -2,7 +2,7 @@
 import { poison } from 'pulsework';
 import { expect, it } from 'vitest';
 import type { Overview } from '../../src/operations/monitor/types.js';
-import type { StatusCount } from '../../src/operations/workflows/workflow-operations.js';
+import type { StatusCount } from '../../src/operations/workflows/match-counts.js';
 import { callApi } from '../support/dashboard-api.js';
 import { openShop, type Shop } from '../support/workflow/dashboard-shop.js';
 import { define } from '../support/workflow/fleet-tools.js';

@@ -156,7 +156,7 @@ test('the schedule view pauses, triggers and resumes a schedule', async (context
   await expectAccessible(page);
   await page.getByRole('link', { name: MARKUP, exact: true }).click();
   await page.getByRole('group', { name: 'Input' }).getByText(MARKUP).waitFor();
-  await page.getByRole('button', { name: 'Resume' }).click();
+  await confirmAction(page, 'Resume');
   await showsStatus(page, 'active');
   await page.getByRole('link', { name: 'Show its workflows' }).click();
   await page.getByRole('row', { name: /manual.*completed/ }).waitFor();

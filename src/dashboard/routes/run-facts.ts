@@ -6,7 +6,7 @@ import { describeErrorOrWait } from '../../operations/workflows/descriptions.js'
 import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
 import { MARKS, summarizeStuckStep } from '../../operations/workflows/marks.js';
 import { startMessageOf } from '../../operations/workflows/start-message.js';
-import type { WorkflowOperations, WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { hasOpenPause } from '../../workflow/pauses/pauses.js';
 import { acceptsMark, stuckStepsOf } from '../../workflow/records/stuck-commands.js';
@@ -14,9 +14,8 @@ import { canRetryStuckRun } from '../../workflow/rerun/stuck-retry.js';
 import { postRoute, type Route } from '../route.js';
 import { previewText } from '../value-preview.js';
 import { parseJsonValue } from './workflow-changes.js';
-import { workflowRow, type RunFacts, type WorkflowList, type WorkflowRow } from './workflow-views.js';
+import type { RunFacts, WorkflowRow } from './workflow-views.js';
 
-const MAX_SCANNED_PER_REQUEST = 5_000;
 /** An outage can hold every item of a map. */
 const MAX_STUCK_STEPS_SHOWN = 20;
 const QUERY_TIMEOUT_MS = seconds(10);
@@ -24,19 +23,6 @@ const QUERY_TIMEOUT_MS = seconds(10);
 type Requests = Pick<RunFacts, 'isPaused' | 'hasPendingResume' | 'cancellation'>;
 
 const NO_REQUESTS: Requests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
-
-export async function listWorkflowRows(operations: WorkflowOperations, search: WorkflowSearch): Promise<WorkflowList> {
-  const { records, ...page } = await operations.search(search, MAX_SCANNED_PER_REQUEST);
-  const rows: WorkflowRow[] = [];
-  // One journal at a time, because a worker's dashboard shares its connection pool.
-  for (const record of records) {
-    rows.push({
-      ...workflowRow(record, operations.redactRuleFor(record.name)),
-      ...(await failureOf(operations, record)),
-    });
-  }
-  return { ...page, rows };
-}
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
   return {
@@ -90,7 +76,7 @@ export function queryRoute(operations: WorkflowOperations): Route {
   });
 }
 
-async function failureOf(
+export async function failureOf(
   operations: WorkflowOperations,
   record: WorkflowRecord,
 ): Promise<Pick<WorkflowRow, 'detail' | 'hasFailingStep'> | undefined> {

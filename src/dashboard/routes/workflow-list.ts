@@ -1,29 +1,15 @@
 // The rows of the workflow list, with the pauses and requests that a status does not show.
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
-import type {
-  WorkflowOperations,
-  WorkflowPage,
-  WorkflowSearch,
-} from '../../operations/workflows/workflow-operations.js';
+import type { WorkflowOperations, WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { isParkedByPause } from '../../workflow/pauses/pauses.js';
 import { failureOf } from './run-facts.js';
-import { workflowRow, type RunFacts, type WorkflowRow } from './workflow-views.js';
+import { workflowRow, type ListedWorkflow, type WorkflowList } from './workflow-views.js';
 
 const MAX_SCANNED_PER_REQUEST = 5_000;
 
-interface Requests extends Pick<RunFacts, 'isPaused' | 'hasPendingResume'> {
-  /** Whether an unfinished workflow was cancelled or has timed out. */
-  readonly hasCancellation: boolean;
-}
-
-export interface ListedWorkflow extends WorkflowRow, Requests, Pick<RunFacts, 'isTypePaused'> {}
-
-export interface WorkflowList extends Omit<WorkflowPage, 'records'> {
-  readonly rows: readonly ListedWorkflow[];
-}
+type Requests = Pick<ListedWorkflow, 'isPaused' | 'hasPendingResume' | 'hasCancellation'>;
 
 const NO_REQUESTS: Requests = { isPaused: false, hasPendingResume: false, hasCancellation: false };
 
@@ -48,7 +34,7 @@ async function readRequests(operations: WorkflowOperations, record: WorkflowReco
   if (hasEnded(status)) return NO_REQUESTS;
   return {
     // The inbox of a blocked workflow may be too large to load.
-    isPaused: (status !== 'blocked' || isParkedByPause(record)) && (await isPaused(operations, record)),
+    isPaused: (status !== 'blocked' || isParkedByPause(record)) && (await operations.isPaused(record)),
     hasPendingResume: status === 'stuck' && (await operations.hasPendingEvent(record, 'resume')),
     hasCancellation: await operations.hasCancellation(record),
   };

@@ -34,8 +34,13 @@ export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'statu
   readonly hasFailingStep?: true | undefined;
 }
 
+export interface ListedWorkflow extends WorkflowRow, Pick<RunFacts, 'isPaused' | 'isTypePaused' | 'hasPendingResume'> {
+  /** Whether an unfinished workflow was cancelled or has timed out. */
+  readonly hasCancellation: boolean;
+}
+
 export interface WorkflowList extends Omit<WorkflowPage, 'records'> {
-  readonly rows: readonly WorkflowRow[];
+  readonly rows: readonly ListedWorkflow[];
 }
 
 export interface RunFacts {
@@ -108,6 +113,7 @@ export interface SpanView extends ValuePreviews {
 
 export interface ScheduleRow extends Omit<ScheduleDescription, 'input' | 'attributes'> {
   readonly timing: string;
+  readonly isTypePaused: boolean;
 }
 
 export interface ScheduleView extends ScheduleRow {
@@ -207,9 +213,18 @@ export async function historyPreview(
   return request.createPreview('history', hasSecret ? decoded : history, redact);
 }
 
-export function scheduleRow(schedule: ScheduleDescription, redact: Redact | undefined): ScheduleRow {
+export function scheduleRow(
+  schedule: ScheduleDescription,
+  isTypePaused: boolean,
+  redact: Redact | undefined,
+): ScheduleRow {
   const { input: _input, attributes: _attributes, error, ...rest } = schedule;
-  return { ...rest, timing: describeScheduleTiming(schedule), error: error && previewText(error, redact) };
+  return {
+    ...rest,
+    isTypePaused,
+    timing: describeScheduleTiming(schedule),
+    error: error && previewText(error, redact),
+  };
 }
 
 /** Redacts them as an object, so that a rule for a payload's field also hides the attribute of that name. */

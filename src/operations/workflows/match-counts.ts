@@ -1,7 +1,17 @@
 // Counts the matches of a search by status.
 import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
 import { MAX_SELECTED_WORKFLOWS, type BulkFilter } from './bulk-selection.js';
-import type { StatusCount, WorkflowOperations } from './workflow-operations.js';
+import type { WorkflowOperations } from './workflow-operations.js';
+
+/** The number of workflows with one status. */
+export interface StatusCount {
+  readonly status: WorkflowStatus;
+  readonly count: number;
+  /** Whether there are more than `count`. */
+  readonly isCapped: boolean;
+  /** The running workflows that wait for a limit, if there are any. Absent if the filter covers only a part of a type. */
+  readonly queued?: number | undefined;
+}
 
 const UNFINISHED = ['running', 'blocked', 'stuck'] as const;
 const ENDED = ['failed', 'completed', 'cancelled', 'terminated'] as const;
