@@ -11,9 +11,22 @@ import { INSTALLED_PROGRAM, PACKAGE_UNDER_TEST } from '../support/package/packed
 import { ROOT } from '../support/repository-root.js';
 
 const CLI = INSTALLED_PROGRAM ?? '';
+const CONFIG_WITH_STEP = `import { minutes } from 'pulsework';
+  import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+  import { z } from 'zod';
+  import config, { threads } from './invoices.js';
+  const invoice = defineWorkflow({ name: 'invoice', version: 1, input: z.string(), stepTimeoutMs: minutes(5),
+    run: (flow, id) => flow.step('render', ({ signal }) => threads.run(id, { signal })) });
+  export default { ...config, workflows: { store: memoryWorkflowStore(), definitions: [invoice] } };`;
+const KIT_PROGRAM = `import { testRuntime } from 'pulsework/testing';
+  import config from './with-step.js';
+  await using kit = await testRuntime(config);
+  const run = await kit.workflows.start('invoice', { id: 'A-1', input: 'A-1' });
+  await kit.clock.advanceUntil(async () => (await run.describe())?.status === 'completed', { stepMs: 1 });
+  console.log(await run.result());`;
 const CONFIG_WITH_TRAFFIC = `import { defineWorkflow } from 'pulsework/workflow';
   import { z } from 'zod';
-  import config from './invoices.js';
+  import config from './with-step.js';
   const traffic = defineWorkflow({ name: 'traffic', version: 1, input: z.null(), async run(flow) {
     await flow.publish('previews', 'preview');
     flow.log.info(await flow.child('invoice', 'A-1'));
@@ -33,6 +46,7 @@ async function createProject(extension: 'ts' | 'js'): Promise<string> {
   }
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(root, `pulsework.config.${extension}`), CONFIG_WITH_TRAFFIC);
+  writeFileSync(join(root, `with-step.${extension}`), CONFIG_WITH_STEP);
   for (const { name, text } of documentSamples().filter((sample) => sample.name.includes('/heavy-work/'))) {
     const code = extension === 'ts' ? text : (await transform(text, { loader: 'ts' })).code;
     writeFileSync(join(root, `${basename(name, '.ts')}.${extension}`), code);
@@ -64,7 +78,10 @@ it('a handler and a step use the pool under dev and run', async () => {
 });
 
 it('the test kit waits for the pool', async () => {
-  const test = startNode(await createProject('ts'), ['--import', 'tsx', 'invoices-test.ts']);
+  const project = await createProject('ts');
+  writeFileSync(join(project, 'invoices-test.ts'), KIT_PROGRAM);
+
+  const test = startNode(project, ['--import', 'tsx', 'invoices-test.ts']);
 
   expect({ exitCode: await test.exitCode, output: test.output() }).toEqual({ exitCode: 0, output: 'A-1.pdf\n' });
 });

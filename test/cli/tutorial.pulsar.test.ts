@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, vi } from 'vitest';
 import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { textOf } from '../architecture/source-files.js';
 import { TIMEOUT_MS, env, run } from '../consumer/consumer-lab.js';
 import { callApi } from '../support/dashboard-api.js';
 import { PACKAGE_UNDER_TEST, tarballOf } from '../support/package/packed-package.js';
@@ -139,7 +140,8 @@ test("the tutorial's workflow continues after `dev` is killed during its sleep",
   };
   onTestFinished(() => rmSync(join(project, '.pulsework'), { recursive: true }));
   edit('src/shipping.ts', 'seconds(3)', 'seconds(10)');
-  edit('orders.ndjson', 'A-1', 'A-3');
+  const newOrder = /^```json\n(.*?)^```$/ms.exec(textOf('docs/getting-started.md'))![1]!;
+  edit('orders.ndjson', DEFAULT_TEMPLATE.sourceFiles['orders.ndjson']!, newOrder);
   const first = start('dev', '--port', '0', '--no-dashboard');
   await first.prints(/runtime started/);
   await pulsework('publish', 'orders', 'orders.ndjson');

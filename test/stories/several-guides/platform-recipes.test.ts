@@ -1,4 +1,4 @@
-// The recipes for platform teams, run as the guides print them.
+// The recipes for platform teams, as the guides describe them.
 import 'reflect-metadata';
 import { compileFunction } from 'node:vm';
 import { Module } from '@nestjs/common';
@@ -20,17 +20,27 @@ import { running, startFleet } from '../support/story.js';
 const { RuntimeRef, defineHandler, minutes, success } = pulsework;
 const { Handler, Subscribe } = decorators;
 
-/** @param transport replaces the connection to Pulsar */
-function load(guide: string, file: string, declared: object = {}, transport?: () => pulsework.Transport): unknown {
-  const imports: Record<string, unknown> = {
-    pulsework,
-    'pulsework/decorators': decorators,
-    'pulsework/nestjs': nestjs,
-    'pulsework/operations': operations,
-    'pulsework/wire': { wireFromEnv: transport },
+function standardRoles(...roles: string[]) {
+  return (_: unknown, { kind, name, metadata }: DecoratorContext) => {
+    if (kind === 'class') Reflect.defineMetadata('roles', roles, metadata!);
+    else Reflect.defineMetadata('roles', roles, metadata!, name);
   };
-  return loadRecipe(guide, file, { ...declared, require: (specifier: string) => imports[specifier] });
 }
+
+const legacyRoles = (...roles: string[]) => Reflect.metadata('roles', roles);
+
+const roleGuard: pulsework.Plugin = {
+  name: 'role-guard',
+  aroundHandler(delivery, next) {
+    const { handlerClass, method } = pulsework.declaredBy(delivery)!;
+    const standard = (Reflect.get(handlerClass, Reflect.get(Symbol, 'metadata') as symbol) ?? {}) as object;
+    const roles = (Reflect.getMetadata('roles', handlerClass.prototype as object, method) ??
+      Reflect.getMetadata('roles', standard, method) ??
+      Reflect.getMetadata('roles', handlerClass) ??
+      Reflect.getMetadata('roles', standard)) as string[];
+    return roles.includes(delivery.properties['role'] ?? '') ? next() : pulsework.poison('forbidden');
+  },
+};
 
 const DESK = `
   @Roles('clerk', 'admin')
@@ -45,14 +55,13 @@ const DESK = `
   }`;
 
 it.each([
-  { file: 'roles.ts', experimentalDecorators: true, base: 'no' },
-  { file: 'roles.ts', experimentalDecorators: true, base: 'standard' },
-  { file: 'standard-roles.ts', experimentalDecorators: false, base: 'no' },
+  { kind: 'legacy', Roles: legacyRoles, base: 'no' },
+  { kind: 'legacy', Roles: legacyRoles, base: 'standard' },
+  { kind: 'standard', Roles: standardRoles, base: 'no' },
 ])(
-  "read your own decorators: $file guards each route by its roles or its class's, if its base class has $base decorators",
-  async ({ file, base, ...compilerOptions }) => {
-    const { roleGuard } = load('plugins', 'roles.ts') as { roleGuard: pulsework.Plugin };
-    const { Roles } = load('plugins', file) as { Roles: unknown };
+  "read your own decorators: a $kind decorator guards each route by its roles or its class's, if its base class has $base decorators",
+  async ({ kind, Roles, base }) => {
+    const compilerOptions = { experimentalDecorators: kind === 'legacy' };
     const calls: string[] = [];
     class Base {
       readonly team = 'support';
@@ -77,10 +86,22 @@ it.each([
 
 it("share a setup: each service runs the package's handler, and a wrong name is rejected", async () => {
   const erased: string[] = [];
-  const eraseUser = async (service: string, id: string) => void erased.push(`${service} ${id}`);
-  const { acmeService } = load('plugins', 'platform.ts', { eraseUser }) as {
-    acmeService: (service: string, config: operations.PulseworkConfig) => operations.PulseworkConfig;
-  };
+  function acmeService(service: string, config: operations.PulseworkConfig): operations.PulseworkConfig {
+    const erase = defineHandler({
+      name: 'erase-user',
+      source: pulsework.topic<string>('erasures'),
+      subscription: `${service}-erasures`,
+      handle({ payload }) {
+        erased.push(`${service} ${payload}`);
+        return success();
+      },
+    });
+    const handlers = [...(config.handlers ?? []), erase];
+    for (const { subscription } of pulsework.explain(handlers).handlers) {
+      if (!subscription.startsWith(`${service}-`)) throw new Error(`${subscription} must start with ${service}-`);
+    }
+    return operations.defineConfig({ ...config, handlers });
+  }
   const charged: string[] = [];
   const charge = defineHandler({
     name: 'charge',
@@ -121,10 +142,15 @@ it("options from injected settings replace the class's options, and keep the met
   }
   @Module({ providers: [Settings], exports: [Settings] })
   class SettingsModule {}
-  const recipe = load('nestjs', 'billing-module.ts', { Billing, Settings, SettingsModule }, embedded) as {
-    pulsework: ReturnType<typeof nestjs.PulseworkModule.forRoot>;
-  };
-  @Module({ imports: [recipe.pulsework], providers: [Billing] })
+  const pulseworkModule = nestjs.PulseworkModule.forRootAsync({
+    imports: [SettingsModule],
+    inject: [Settings],
+    useFactory(settings: Settings) {
+      Handler({ subscription: settings.subscription, effects: settings.effects })(Billing);
+      return { transport: embedded() };
+    },
+  });
+  @Module({ imports: [pulseworkModule], providers: [Billing] })
   class AppModule {}
   const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
   onTestFinished(() => app.close());
@@ -143,9 +169,11 @@ it("one runtime for each tenant: a removed tenant's messages wait for its return
     ...billing(({ payload }) => (charged.push(`${tenant} ${payload}`), success())),
     clock: fleet.clock,
   });
-  const { addTenant } = load('fairness', 'tenants.ts', { configOf }, () => embedded({ broker: fleet.broker })) as {
-    addTenant: (tenant: string) => Promise<() => Promise<unknown>>;
-  };
+  async function addTenant(tenant: string) {
+    const config = { ...configOf(tenant), namespace: `acme/${tenant}` };
+    const { runtime } = await operations.startApplication(config, embedded({ broker: fleet.broker }));
+    return () => runtime.drain();
+  }
   const order = async (id: string) => {
     for (const tenant of ['north', 'south']) await fleet.publish(`persistent://acme/${tenant}/orders`, id);
     await fleet.advanceBy(minutes(1));
@@ -164,7 +192,7 @@ it("one runtime for each tenant: a removed tenant's messages wait for its return
 });
 
 it('error rules for steps: a declined card fails at once, and an outage of an hour uses no attempt', async () => {
-  const { stepErrors, CardDeclined, BankUnavailable } = load('workflow-steps', 'step-errors.ts') as {
+  const { stepErrors, CardDeclined, BankUnavailable } = loadRecipe('workflow-steps', 'step-errors.ts') as {
     stepErrors: pulsework.Plugin;
     CardDeclined: new () => Error;
     BankUnavailable: new () => Error;

@@ -1,31 +1,38 @@
 // The NestJS test of docs/guides/nestjs.md.
 import 'reflect-metadata';
-import * as assert from 'node:assert';
-import * as common from '@nestjs/common';
-import * as core from '@nestjs/core';
-import * as embedded from 'pulsework/embedded';
-import * as nestjs from 'pulsework/nestjs';
-import * as testing from 'pulsework/testing';
-import { expect, it } from 'vitest';
+import { Module } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { RuntimeRef, hours, retryAfter, success, topic, type Delivery } from 'pulsework';
+import { Handler, Subscribe } from 'pulsework/decorators';
+import { embedded } from 'pulsework/embedded';
+import { PulseworkModule } from 'pulsework/nestjs';
+import { FakeClock } from 'pulsework/testing';
+import { expect, it, onTestFinished } from 'vitest';
 import { loadRecipe } from '../support/runbook-commands.js';
 
-it("the guide's test of a NestJS module passes", async () => {
-  const tests: Promise<void>[] = [];
-  const test = (_name: string, run: () => Promise<void>) => tests.push(run());
+@Handler({ subscription: 'billing' })
+class Billing {
+  readonly charged: string[] = [];
 
-  loadRecipe(
-    'nestjs',
-    'billing-spec.ts',
-    { test },
-    {
-      'node:assert': assert,
-      '@nestjs/common': common,
-      '@nestjs/core': core,
-      'pulsework/embedded': embedded,
-      'pulsework/nestjs': nestjs,
-      'pulsework/testing': testing,
-    },
-  );
+  @Subscribe(topic<string>('orders'))
+  charge({ payload, attempt }: Delivery<string>) {
+    if (attempt === 1) return retryAfter(hours(1), 'bank closed');
+    this.charged.push(payload);
+    return success();
+  }
+}
 
-  await expect(Promise.all(tests)).resolves.toHaveLength(1);
+it("the guide's test of a NestJS module skips an hour of backoff", async () => {
+  const { placeOrder } = loadRecipe('nestjs', 'place-order.ts') as {
+    placeOrder: (runtime: RuntimeRef, clock: FakeClock) => Promise<void>;
+  };
+  const clock = new FakeClock();
+  @Module({ imports: [PulseworkModule.forRoot({ transport: embedded({ clock }) })], providers: [Billing] })
+  class TestModule {}
+  const app = await NestFactory.createApplicationContext(TestModule, { logger: false });
+  onTestFinished(() => app.close());
+
+  await placeOrder(app.get(RuntimeRef), clock);
+
+  expect(app.get(Billing).charged).toEqual(['A-1']);
 });
