@@ -1,10 +1,11 @@
-// Keeps every page of the manual reachable, the production path short, and every incident in the runbook's table.
+// Keeps every page of the manual reachable, the manual short, and every incident in the runbook's table.
 import { basename } from 'node:path';
 import { expect, it } from 'vitest';
 import { anchorOf, manualPages, sectionOf, tableRows } from './markdown.js';
 import { textOf } from './source-files.js';
 
 const INDEX = 'docs/README.md';
+const KNOWN_LIMITS = 'docs/reference/known-limits.md';
 const RUNBOOK = 'docs/guides/runbook.md';
 
 function linksIn(text: string): string[] {
@@ -48,6 +49,24 @@ it('the production path with workflows has at most 16,500 words, including the i
 
   expect(pages).toEqual(expect.arrayContaining(['docs/guides/workflows.md', 'docs/guides/workflow-versioning.md']));
   expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(16_500);
+});
+
+it('the README has at most 1,000 words', () => {
+  expect(countWords(['README.md'])).toBeLessThanOrEqual(1_000);
+});
+
+it('the guides and the reference have at most 90,000 words', () => {
+  const pages = manualPages.filter((path) => /^docs\/(guides|reference)\//.test(path));
+
+  expect(pages).toEqual(expect.arrayContaining([RUNBOOK, KNOWN_LIMITS]));
+  expect(countWords(pages)).toBeLessThanOrEqual(90_000);
+});
+
+it('the known limits have at most 75 entries', () => {
+  const entries = textOf(KNOWN_LIMITS).match(/^- /gm) ?? [];
+
+  expect(entries).not.toEqual([]);
+  expect(entries.length).toBeLessThanOrEqual(75);
 });
 
 it("the runbook's table links to each incident page as a whole, or to each of its sections", () => {
