@@ -1,4 +1,4 @@
-// The services of docs/guides/other-languages.md on Pulsar and PostgreSQL. The Python programs are the guide's own text.
+// The services of docs/guides/other-languages.md on Pulsar and PostgreSQL. The Python programs are those of its example.
 import { execFile, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -126,8 +126,8 @@ async function serviceCommand(language: 'python' | 'java'): Promise<string[]> {
 function writePythonSamples(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pulsework-python-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const [, text, name] of GUIDE.matchAll(/^```python\n(# (\w+\.py)\n.*?)^```$/gms)) {
-    writeFileSync(join(folder, name!), text!);
+  for (const name of ['orders.py', 'events.py', 'payments.py']) {
+    writeFileSync(join(folder, name), textOf(`examples/22-other-languages/${name}`));
   }
   return folder;
 }

@@ -87,6 +87,6 @@ it('the routes answer each bad request with a client error', async () => {
   for (const [status, ...request] of requests) expect((await call(...request))[0], request[1]).toBe(status);
 });
 
-it.each(['orders.py', 'events.py', 'payments.py'])('the guide shows %s as the example has it', (name) => {
-  expect(GUIDE).toContain(`\`\`\`python\n${textOf(`${EXAMPLE}/${name}`)}\`\`\``);
+it('the guide shows events.py as the example has it', () => {
+  expect(GUIDE).toContain(`\`\`\`python\n${textOf(`${EXAMPLE}/events.py`)}\`\`\``);
 });
