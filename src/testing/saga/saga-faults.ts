@@ -3,12 +3,17 @@ import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 /** Refusals come first, so that a refusal causes the rollback in which a compensation gets its own faults. */
 export const SAGA_FAULT_KINDS = [
+  // The step returns `poison()` without running.
   'refused',
+  // The step has its effect and then throws, in its first attempt or in all.
   'answer-lost-once',
   'answer-lost-always',
+  // The saga is cancelled, and the attempt throws without an effect.
   'cancelled-before',
+  // The saga is cancelled between the effect and the answer, which arrives or is lost.
   'cancelled-during',
   'cancelled-and-answer-lost',
+  // The saga is cancelled once the result is recorded.
   'cancelled-after',
 ] as const;
 

@@ -19,7 +19,7 @@ type Request<Input> = (workflows: TestFleet['workflows'], input: Input) => Promi
 
 it('three requests a night make one scan on each of seven nights', async () => {
   const load = (declared: object) =>
-    loadRecipe('coming-from', 'scan.ts', declared) as { scan: WorkflowDefinition; requestScan: Request<string> };
+    loadRecipe('workflow-starts', 'scan.ts', declared) as { scan: WorkflowDefinition; requestScan: Request<string> };
   const { requestScan } = load({});
   let scans = 0;
   const fleet = await startFleet(({ sleep }) =>
@@ -131,16 +131,24 @@ describe('a reminder that is replaced', () => {
   async function openCalendar() {
     const revisions = new Map<string, number>();
     const sent: string[] = [];
-    const { reminder, planReminder } = loadRecipe('coming-from', 'reminder.ts', {
-      savedRevision: (id: string) => revisions.get(id),
-      sendReminder: (id: string) => sent.push(`${id} at ${new Date(fleet.clock.now()).getUTCHours()}`),
-    }) as { reminder: WorkflowDefinition; planReminder: Request<object> };
+    const reminder = defineWorkflow({
+      name: 'reminder',
+      version: 1,
+      input: z.object({ id: z.string(), revision: z.int(), remindAtMs: z.number() }),
+      async run(flow, { id, revision, remindAtMs }) {
+        await flow.sleep('wait', new Date(remindAtMs));
+        await flow.step('send', () => {
+          if (revisions.get(id) === revision) sent.push(`${id} at ${new Date(fleet.clock.now()).getUTCHours()}`);
+        });
+      },
+    });
     const fleet: TestFleet = await startFleet(running(reminder));
     const midnightMs = fleet.clock.now();
     const save = (id: string, hour: number) => {
       const revision = (revisions.get(id) ?? 0) + 1;
       revisions.set(id, revision);
-      return planReminder(fleet.workflows, { id, revision, remindAtMs: midnightMs + hours(hour) });
+      const input = { id, revision, remindAtMs: midnightMs + hours(hour) };
+      return fleet.workflows.start(reminder, { id: `${id}/${revision}`, input });
     };
     return { fleet, revisions, sent, save };
   }
