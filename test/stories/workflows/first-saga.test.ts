@@ -37,7 +37,8 @@ class Provider {
 }
 
 function createShop() {
-  const [ledger, courier] = [new Provider(), new Provider()];
+  const ledger = new Provider();
+  const courier = new Provider();
   const { order, payment } = loadRecipe('workflows', 'saga.ts', {
     ledger: {
       debit: async (account: string, _cents: number, key: string) => ({ entryId: await ledger.apply(account, key) }),
