@@ -342,6 +342,17 @@ describe('a replay to a trigger', () => {
     );
   });
 
+  it('replaces a cancelled run although the trigger has dead-lettered the corrected start', async () => {
+    const { fleet, publish, replay } = await shop({ run: waitsForever });
+    await publish(bills, bill('a', 999));
+    await fleet.workflows.cancel('pay', 'a');
+    await publish(bills, bill('a'));
+    expect(fleet.deadLetters(bills)).toHaveLength(1);
+
+    expect(await replay(STARTS)).toMatchObject({ skipped: 0, isComplete: true, workflows: counts(0, 1, 1) });
+    expect(await fleet.workflows.describe('pay', 'a')).toMatchObject({ status: 'running', input: bill('a') });
+  });
+
   it('cancels nothing in a dry run with "replace"', async () => {
     const { fleet, replay } = await outdated({ run: waitsForever });
 

@@ -4,6 +4,7 @@ import { hasEnded } from '../../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import type { SuppressionCause } from '../../../runtime/base/replay-marks.js';
 import type { InboxMessage, StartEvent } from '../../../workflow/events/event-message.js';
+import { anyVersionPermitsIdReuse } from '../../../workflow/intake/id-reuse.js';
 import { messagesIn, storedEventId } from '../../../workflow/records/event-ids.js';
 import type { ReplayOptions } from '../types.js';
 import { findInputChanges } from './input-changes.js';
@@ -107,6 +108,15 @@ export class TriggerReplay {
     }
     if (!this.#isOwn(start.record)) return { kind: 'deliver', starts: [start] };
     return { kind: 'skip', reason: 'would replace a run that this replay id began. Use a new replay id' };
+  }
+
+  /**
+   * Whether a message only replaces a run that has not completed. The trigger dead-letters a start that finds such a
+   * run ended, and a redrive of that letter finds the new run and starts no other.
+   */
+  supersedesDeadLetter([start]: readonly PlannedStart[]): boolean {
+    if (start?.record === undefined || !start.isAlone || anyVersionPermitsIdReuse(this.trigger.versions)) return false;
+    return start.record.status !== 'completed' && this.predict(start) === 'replaced';
   }
 
   noteCancelled(ids: ReadonlySet<string>): void {
