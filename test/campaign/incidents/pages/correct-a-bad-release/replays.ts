@@ -90,7 +90,10 @@ export const wrongKeys: Drill = {
     const results = await site.pasteTwice(block);
     const replacement = nextCommandOf(results.at(-1)!.output);
     const approvals = nextCommandOf(await site.run(`${replacement} --yes 2>&1`));
-    for (const command of [approvals, replacement, approvals]) await site.run(`${command} --yes`);
+    await site.run(`${approvals} --yes`);
+    for (const command of [replacement, approvals]) {
+      assert.match(await site.run(`${command} --yes 2>&1`, { mayFail: true }), /No message ran/);
+    }
     await site.auditHealthyWork();
     await site.expectEffects({
       ...each(['high-1', 'high-2'], [...WRONG_QUOTE, ...RIGHT_QUOTE]),

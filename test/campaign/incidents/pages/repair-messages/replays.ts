@@ -164,10 +164,14 @@ const oneMessage: Drill = {
     assert.match(found!.output, /acknowledged/);
 
     const key = /with `(--key \S+)`/.exec(section.text)?.[1] ?? '';
-    await site.pasteTwice(site.section(HEADING).block(0), {
+    const replay = site.section(HEADING).block(0);
+    const options = {
       variables: { SINCE: since, UNTIL: new Date().toISOString() },
       names: { '--handler index': `--handler index ${key}` },
-    });
+    };
+    await site.paste(replay, options);
+    const repeat = await site.paste(replay, { ...options, mayFail: true });
+    assert.match(repeat.at(-1)!.output, /No message ran/);
     await site.expectEffects({ 'doc-7': ['misindex', 'index'], 'doc-8': ['misindex'] });
   },
 };

@@ -82,7 +82,9 @@ export const loopAfterStep: Drill = {
     await site.expectEffects({ 'A-1': ['charge', 'charge'] });
 
     await site.deploy('fixed');
-    await site.pasteTwice(section.block(0), { mayFail: true });
+    const [resume] = await site.paste(section.block(0), { mayFail: true });
+    assert.match(resume!.output, /is paused.*use "unpause"/);
+    await site.run('pulsework workflows unpause approval A-1');
     await expectAtEnd(site, 'approval', { 'A-1': ['charge', 'charge', 'charge', 'approve'] });
     section.requireWarning('the step runs again at each takeover, and once more after the fix');
   },

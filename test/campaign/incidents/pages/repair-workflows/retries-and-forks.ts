@@ -89,6 +89,7 @@ export const restartedRuns: Drill = {
     }
     await site.paste(section.block(1), rerouted);
     await site.untilStatus('routing', 'rerouted', 'blocked');
+    await site.paste(section.block(1), { ...rerouted, mayFail: true });
     await site.paste(terminate, { names: { 'checkout A-1': 'routing rerouted' } });
     await site.paste(section.block(2), { names: { ...rerouted.names, pack: 'book-air' } });
     const firstRun = ['charge', 'book-road', 'label', 'label', 'refund'];

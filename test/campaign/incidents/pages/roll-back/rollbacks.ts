@@ -44,7 +44,9 @@ export const badCode: Drill = {
     await site.expectEffects({ 'gift-bill-waiting': ['charge'], 'gift-waiting': CHARGED });
     await site.run('pulsework dead-letters redrive --handler Billing.charge --yes');
     await site.run('pulsework workflows resume-all checkout --status stuck --yes');
-    await site.run('pulsework workflows retry-all checkout --status failed --yes');
+    const retryAll = 'pulsework workflows retry-all checkout --status failed --yes';
+    assert.match(await site.run(`${retryAll} 2>&1`, { mayFail: true }), /"charge" may have had its effect/);
+    await site.run(`${retryAll} --keep-finished`);
     await site.auditHealthyWork();
     await site.expectEffects({
       ...each(['gift-bill', 'gift-bill-waiting'], ['charge']),
