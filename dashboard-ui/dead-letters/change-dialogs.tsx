@@ -6,9 +6,11 @@ import type {
   RedriveOrPurgeJob,
   LetterFilter,
 } from '../../src/operations/dead-letters/browsing/types.js';
+import type { HandlerSummary } from '../../src/operations/monitor/types.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
+import { HandlerEffects } from '../frame/handler-effects.js';
 import { Facts, Field, Loaded, Notice } from '../frame/layout.js';
 import { useSession } from '../frame/session.js';
 import { usePoll } from '../frame/use-poll.js';
@@ -178,10 +180,17 @@ function Count({ change }: { change: RedriveOrPurgeJob }): VNode {
       {selected + skipped === 0 && (
         <Notice tone="info">No letters are left. They may have been redriven or purged.</Notice>
       )}
+      {selected > 0 && change.action === 'redrive' && (
+        <HandlerEffects action="redrive" isAffected={(handler) => mayOwnLetters(handler, change)} />
+      )}
       {selected > 0 && <Reasons counted={counted} />}
       {selected > 0 && <Consequences change={change} counted={counted} />}
     </>
   );
+}
+
+function mayOwnLetters({ name, deadLetterTopics }: HandlerSummary, { handler, topics }: RedriveOrPurgeJob): boolean {
+  return handler === undefined ? deadLetterTopics.some((topic) => topics.includes(topic)) : name === handler;
 }
 
 function Consequences({
@@ -208,7 +217,7 @@ function Consequences({
         {handler &&
           `The handler runs in ${standalone ? "the dashboard's process" : 'this worker'} for ${plural(handler, 'letter')}. `}
         {retried && `The workers receive ${plural(retried, 'letter')} through the retry topic. `}
-        Other subscriptions receive nothing. {scope}
+        Other subscriptions do not receive the letters. {scope}
       </p>
       <div class="letters-settings">
         {counted.selected > 1 && (

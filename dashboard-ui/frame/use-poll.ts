@@ -28,7 +28,7 @@ const LOADING: State<never> = { url: undefined, data: undefined, error: undefine
 export function usePoll<T>(
   path: string | undefined,
   query?: Query,
-  intervalMs: number | ((data: T) => number) = INTERVAL_MS,
+  intervalMs: number | ((data: T, tookMs: number) => number) = INTERVAL_MS,
 ): Poll<T> {
   const url = path === undefined ? undefined : withQuery(path, query);
   const [state, setState] = useState<State<T>>(LOADING);
@@ -48,10 +48,12 @@ export function usePoll<T>(
     };
     void repeat(stop.signal, async () => {
       const timer = setTimeout(() => update({ slow: true }), SLOW_MS);
+      const startedMs = performance.now();
       try {
         const data = await get<T>(url, undefined, stop.signal);
         update({ data, error: undefined, updatedMs: Date.now(), slow: false });
-        return typeof interval.current === 'number' ? interval.current : interval.current(data);
+        const tookMs = performance.now() - startedMs;
+        return typeof interval.current === 'number' ? interval.current : interval.current(data, tookMs);
       } catch (error) {
         update({ error: error instanceof ApiError ? error : new ApiError(0, messageOf(error)), slow: false });
         return interval.current === Infinity ? Infinity : INTERVAL_MS;

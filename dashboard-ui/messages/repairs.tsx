@@ -7,11 +7,8 @@ import { formatTime, plural } from '../frame/format.js';
 import { Card, Loaded, Notice, PageHeader } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
-import { usePoll } from '../frame/use-poll.js';
 import { useHandlerLabel } from '../frame/handler-name.js';
-
-/** Each refresh reads topics again. */
-export const SCAN_INTERVAL_MS = 600_000;
+import { ScanAge, useScan } from './scan.js';
 
 export function Notes({ notes }: { readonly notes: readonly string[] }): VNode | null {
   return notes.length === 0 ? null : (
@@ -24,7 +21,7 @@ export function Notes({ notes }: { readonly notes: readonly string[] }): VNode |
 }
 
 export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
-  const poll = usePoll<RetriesResult>('retries', { handler }, SCAN_INTERVAL_MS);
+  const poll = useScan<RetriesResult>('retries', { handler });
   const run = async (id?: string): Promise<void> => {
     const { total, notes, isComplete } = await post<RetriesResult>('retries/run', { handler, id });
     toast([`${plural(total, 'retry is', 'retries are')} due now.`, ...notes].join(' '), isComplete ? 'good' : 'bad');
@@ -42,7 +39,7 @@ export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
       <Loaded poll={poll}>
         {({ total, retries, notes }) => (
           <>
-            <Card flush note={`${plural(total, 'retry is', 'retries are')} waiting`}>
+            <Card flush note={`${plural(total, 'retry is', 'retries are')} waiting`} actions={<ScanAge poll={poll} />}>
               <Table
                 label="Waiting retries"
                 rows={retries}

@@ -40,6 +40,11 @@ export function* redactTree(tree: unknown, rule: Redact): Resumable<unknown> {
   return redactField(undefined, contents, rule).value;
 }
 
+/** The value of a message property, which a rule for the JSON of a field hides as it hides a field of that name. */
+export function redactPropertyValue(name: string, value: string, rule: Redact | undefined): string {
+  return rule === undefined ? value : (redactField(name, redactScalar(value, rule), rule).value as string);
+}
+
 /**
  * A rule may match inside a string, as /Bearer \S+/ does, or match JSON text, as /"pin":\d+/ does. The second kind hides
  * the smallest field that contains the match.

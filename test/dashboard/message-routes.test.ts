@@ -2,16 +2,18 @@
 import { TransportError, days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
+import { wire } from 'pulsework/wire';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
+import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import type { WorkflowList, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { withSharedLifecycle } from '../../src/operations/dead-letters/browsing/shared-application-options.js';
 import type { FindResult } from '../../src/operations/messages/types.js';
 import { callApi } from '../support/dashboard-api.js';
 import { transportWith } from '../support/fakes/transport-with.js';
 import { chargingService, priced, startWithDashboard } from './charging-service.js';
-import { recordedLog } from './server-kit.js';
+import { charge, recordedLog } from './server-kit.js';
+import { switchableBroker } from './switchable-broker.js';
 
 const orders = topic<number>('orders');
 
@@ -40,20 +42,24 @@ describe('the publish form', () => {
     },
   });
   const rejected = (error: RegExp) => ({ status: 400, body: { error: expect.stringMatching(error) } });
+  const notOneValue = rejected(/^Nothing was published: the payload must be one JSON value/);
   const published = { status: 200, body: { count: 1 } };
 
   it.each<[string, Plugin[], object, object, unknown[]]>([
     ['sends a key', [], { key: 'k' }, published, [[7, 'k', undefined]]],
     ['sends no empty key', [], { key: '' }, published, [[7, undefined, undefined]]],
     ['runs onCreate', [tenant], {}, published, [[7, undefined, 'acme']]],
-    ['rejects invalid JSON', [], { payload: '{' }, rejected(/invalid JSON.* \(0 published, none unconfirmed\)$/), []],
-    ['rejects an empty payload', [], { payload: ' ' }, rejected(/\(0 published, none unconfirmed\)$/), []],
-    ['stops if aroundPublish throws', [failing(false)], {}, rejected(/^locked \(0 published, none unconfirmed\)$/), []],
+    ['rejects invalid JSON', [], { payload: '{' }, notOneValue, []],
+    ['rejects two values', [], { payload: '7\n8' }, notOneValue, []],
+    ['sends nothing before an invalid second line', [], { payload: '7\n{' }, notOneValue, []],
+    ['rejects two values before the plugins run', [tenant], { payload: '7\n8' }, notOneValue, []],
+    ['rejects an empty payload', [], { payload: ' ' }, notOneValue, []],
+    ['stops if aroundPublish throws', [failing(false)], {}, rejected(/^Nothing was published: locked$/), []],
     [
       'counts a message that was sent before the hook threw',
       [failing(true)],
       {},
-      rejected(/^locked \(1 published/),
+      rejected(/^The message was published, .*: locked$/),
       [[7, undefined, undefined]],
     ],
   ])('%s', async (_, plugins, form, response, messages) => {
@@ -93,9 +99,7 @@ it.each([
   ['runs only the messages of a key', { key: 'a' }, [1]],
   ['ignores empty fields', { key: '', types: ' ', from: '' }, [1, 2]],
   ['runs nothing in a dry run', { dryRun: true }, []],
-  ['rejects event types for a handler without routes', { types: 'paid' }, [], /has no routes/],
-  ['rejects an invalid position', { from: 'nowhere' }, [], /"from" must be a position/],
-])('a replay %s', async (_, fields, payloads, note?: RegExp) => {
+])('a replay %s', async (_, fields, payloads) => {
   const { board, runtime, received } = await billing();
   for (const [index, key] of ['a', 'b'].entries()) await runtime.publisher(orders).publish(index + 1, { key });
   await expect.poll(() => received).toHaveLength(2);
@@ -108,7 +112,21 @@ it.each([
   await expect.poll(job, { interval: 5 }).toMatchObject({ isRunning: false });
 
   expect(received.slice(2).map((each) => (each as unknown[])[0])).toEqual(payloads);
-  expect(await job()).toMatchObject(note ? { notes: [expect.stringMatching(note)] } : { isComplete: true });
+  expect(await job()).toMatchObject({ isComplete: true });
+});
+
+it.each([
+  ['event types for a handler without routes', { types: 'paid' }, /has no routes/],
+  ['an invalid position', { from: 'nowhere' }, /"from" must be a position/],
+  ['a reversed range', { sinceMs: Date.UTC(2021, 0), untilMs: Date.UTC(2020, 0) }, /"since" must be before "until"/],
+])('a replay with %s is rejected, and does not start', async (_, fields, error) => {
+  const { board } = await billing();
+
+  expect(await callApi(board, 'replay', { handler: 'charge', sinceMs: 1, ...fields })).toEqual({
+    status: 400,
+    body: { error: expect.stringMatching(error) },
+  });
+  expect((await callApi(board, 'replay')).body).toEqual({});
 });
 
 it('the list of workflows describes a failing step, and a workflow names the message that started it', async () => {
@@ -172,11 +190,10 @@ it("a worker's dashboard replays to a trigger although the workflow store is in 
 it("a worker's dashboard does not replay to a handler that its `only` option leaves out", async () => {
   const { board } = await startWithDashboard({ ...chargingService().config, only: ['settle'] });
 
-  await callApi(board, 'replay', { handler: 'pricing', sinceMs: 1 });
-
-  await expect
-    .poll(async () => (await callApi<ReplayJob>(board, 'replay')).body, { interval: 5 })
-    .toMatchObject({ isComplete: false, notes: [expect.stringContaining('the "only" option leaves the handler')] });
+  expect(await callApi(board, 'replay', { handler: 'pricing', sinceMs: 1 })).toEqual({
+    status: 400,
+    body: { error: expect.stringContaining('the "only" option leaves the handler') },
+  });
 });
 
 it.each([
@@ -218,8 +235,28 @@ it.each<[string, Plugin[]]>([
     await callApi(board, 'messages/publish', { topic: 'persistent://public/default/orders', payload: '7' }),
   ).toEqual({
     status: 504,
-    body: { error: expect.stringMatching(/\(0 published, some unconfirmed\)$/) },
+    body: { error: expect.stringMatching(/^The broker may have stored the message/) },
   });
+});
+
+it.each<[string, Plugin[]]>([
+  ['without', []],
+  ['with', [{ name: 'tenant', onCreate: () => ({ tenant: 'acme' }) }]],
+])('a publish %s plugins to a frozen broker says that nothing was published', async (_, plugins) => {
+  const broker = await switchableBroker();
+  await broker.start();
+  const clock = new FakeClock();
+  const transport = wire({ serviceUrl: broker.serviceUrl, clock, keepAliveMs: days(1), operationTimeoutMs: 1_000 });
+  const { board } = await startWithDashboard({ handlers: [charge], plugins, logger: recordedLog().logger }, transport);
+  broker.freeze();
+
+  let reply: unknown;
+  const form = { topic: 'persistent://public/default/orders', payload: '7' };
+  void callApi(board, 'messages/publish', form).then((answer) => (reply = answer));
+  await expect.poll(() => clock.advanceBy(10_000).then(() => reply), { interval: 5 }).toBeDefined();
+  broker.thaw();
+
+  expect(reply).toEqual({ status: 503, body: { error: 'Nothing was published: the broker did not answer' } });
 });
 
 it("the publish form runs the worker's own plugins, without starting them again", async () => {

@@ -50,6 +50,7 @@ it('an operator sees whose code a replay runs, and corrects the workflows behind
   };
 
   await fillIn('pricing');
+  await dialog.getByText('Finished work runs again').waitFor();
   expect(await dialog.innerText()).toMatch(
     new RegExp(`The code of this worker will run.*process ${process.pid} `, 's'),
   );

@@ -6,11 +6,12 @@ import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
-import type { ReplayJob } from '../../src/dashboard/routes/messages.js';
+import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
 import { callApi } from '../support/dashboard-api.js';
 import { listAll } from '../support/fixtures/dead-letter-world.js';
 import { startWithDashboard } from './charging-service.js';
+import { startOrderService } from './order-service.js';
 import { recordedLog } from './server-kit.js';
 
 /** A command quotes the apostrophe, after which the pattern no longer matches. */
@@ -87,6 +88,21 @@ it('the next command of a replay has its key masked', async () => {
   await expect.poll(() => call('replay'), WAIT).toMatchObject({ isRunning: false });
 
   expect((await call<ReplayJob>('replay')).nextCommands).toEqual([expect.stringMatching(/ --key '\[redacted\]'$/)]);
+  expect(JSON.stringify(await call('replay'))).not.toContain('hunter2');
+});
+
+it("a pattern for a field's name masks a property of that name, in a message and in its dead letter", async () => {
+  const { call, orders: publisher, faults } = await startOrderService();
+  faults.declined.add('k');
+  await publisher.publish({}, { key: 'k', properties: { passport: 'PP-HEADER', tenant: 'acme' } });
+  await expect.poll(() => call('dead-letters/letters'), WAIT).toMatchObject({ total: 1 });
+  const [letter] = (await call<LettersResponse>('dead-letters/letters')).items;
+
+  for (const path of ['messages?term=k', `dead-letters/letter?id=${letter!.id}`, 'messages/show?term=k']) {
+    const page = JSON.stringify(await call(path));
+    expect(page, path).toMatch(/"passport"[:,]"\[redacted\]"/);
+    expect(page, path).toMatch(/"tenant"[:,]"acme"/);
+  }
 });
 
 it("the dashboard selects letters by the text that it shows, and a script by the text of the letter's handler", async () => {

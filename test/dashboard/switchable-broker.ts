@@ -1,6 +1,6 @@
-// A development broker that a test starts and stops. A proxy keeps its address reserved while it is down.
+// A development broker that a test starts, freezes and stops. A proxy keeps its address reserved while it is down.
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { embedded } from 'pulsework/embedded';
 import { serveBroker } from '../../src/dev-server/broker-server.js';
@@ -9,15 +9,25 @@ import { closedAfterTest } from '../support/closed-after-test.js';
 export async function switchableBroker() {
   const { broker } = closedAfterTest(embedded());
   let server: Awaited<ReturnType<typeof serveBroker>> | undefined;
+  const upstreams = new Set<Socket>();
   const proxy = createServer((client) => {
-    if (server === undefined) client.destroy();
-    else pipeline(client, connect(server.port, '127.0.0.1'), client, () => undefined);
+    if (server === undefined) return void client.destroy();
+    const upstream = connect(server.port, '127.0.0.1');
+    upstreams.add(upstream);
+    pipeline(client, upstream, client, () => upstreams.delete(upstream));
   });
   await once(closedAfterTest(proxy).listen(0, '127.0.0.1'), 'listening');
   return closedAfterTest({
     serviceUrl: `pulsar://127.0.0.1:${(proxy.address() as AddressInfo).port}`,
     async start(): Promise<void> {
       server = await serveBroker(broker);
+    },
+    /** The open connections stay open, and their requests get no answer. */
+    freeze(): void {
+      for (const upstream of upstreams) upstream.cork();
+    },
+    thaw(): void {
+      for (const upstream of upstreams) upstream.uncork();
     },
     async close(): Promise<void> {
       const running = server;

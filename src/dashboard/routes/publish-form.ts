@@ -1,6 +1,8 @@
 // Publishes the message of the dashboard's form.
+import { TransportError, toError } from '../../core/base/errors.js';
 import { findDeclaredTopic, planApplication } from '../../operations/application-plan.js';
 import { LocalHandlers } from '../../operations/dead-letters/local-handlers.js';
+import { describeJsonSyntaxError } from '../../operations/json-input.js';
 import { publishJson, type PublishJsonOptions } from '../../operations/publish-json.js';
 import { hasPublishHooks, publishWithPlugins, type PublishOutcome } from '../../operations/publish-with-plugins.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
@@ -14,24 +16,40 @@ export async function publishFromForm(
   request: RouteRequest,
 ): Promise<{ readonly count: number }> {
   request.addLogFields({ topic });
-  const input = [Buffer.from(request.text('payload'))];
+  const payload = request.text('payload');
   const key = request.optionalText('key') || undefined;
-  const { count, error, isInDoubt = false } = await publish(context, { topic, input, key });
-  if (error === undefined && count > 0) return { count };
-  const reason = redactAndTruncate(error?.message ?? 'the payload is empty', context.getHandlerPlans());
-  throw new HttpError(
-    isInDoubt ? 504 : 400,
-    `${reason} (${count} published, ${isInDoubt ? 'some' : 'none'} unconfirmed)`,
+  const outcome = await publish(context, { topic, payload, key }).catch(
+    // A publish throws only before it has sent anything.
+    (error: unknown): PublishOutcome => ({ count: 0, error: toError(error) }),
   );
+  const { count, error } = outcome;
+  if (error === undefined) return { count };
+  const [status, text] = describeFailure(outcome, error);
+  throw new HttpError(status, redactAndTruncate(text, context.getHandlerPlans()));
+}
+
+/** Begins with the fate of the message, which decides whether the operator may send the form again. */
+function describeFailure({ count, isInDoubt }: PublishOutcome, error: Error): [status: number, text: string] {
+  if (count > 0) return [400, `The message was published, but a plugin then failed: ${error.message}`];
+  if (isInDoubt === true) {
+    return [504, `The broker may have stored the message, so search for it before you publish again: ${error.message}`];
+  }
+  if (!(error instanceof TransportError && error.retriable)) return [400, `Nothing was published: ${error.message}`];
+  // The text of a timeout leaves open whether the broker processed the request, but that request was not the message.
+  return [503, `Nothing was published: ${error.code === 'CALL_TIMED_OUT' ? 'the broker did not answer' : error.message}`];
 }
 
 async function publish(
   context: DashboardContext,
-  form: Pick<PublishJsonOptions, 'topic' | 'input' | 'key'>,
+  { payload, ...form }: Pick<PublishJsonOptions, 'topic' | 'key'> & { readonly payload: string },
 ): Promise<PublishOutcome> {
+  // `publishJson` would send each line as a message, up to the first invalid one.
+  const problem = describeJsonSyntaxError(payload);
+  if (problem !== undefined) throw new SyntaxError(`the payload must be one JSON value; ${problem}`);
   const { transport, ...config } = applicationOptionsOf(context);
   const options = {
     ...form,
+    input: [Buffer.from(payload)],
     transport,
     declaration: findDeclaredTopic(planApplication(config), form.topic),
     split: false,
@@ -48,6 +66,6 @@ async function publish(
   try {
     return await publishWithPlugins(await local.ensureStarted(), options);
   } finally {
-    await local.stop();
+    await local.stop().catch(fail);
   }
 }

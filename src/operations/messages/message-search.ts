@@ -26,6 +26,8 @@ export interface FoundCopy {
   readonly subscription: string;
   /** Applies until the copy is acknowledged. */
   readonly fate: HandlerFate;
+  /** Set for a retry, which no worker receives before this time. */
+  readonly dueMs?: number | undefined;
 }
 
 export interface FoundMessage extends MessageOrigin {
@@ -140,7 +142,8 @@ export class MessageSearch {
     if ((letter.subscription ?? subscription) !== subscription) return;
     const detail = `attempt ${letter.attempts + 1} is due at ${new Date(letter.dueMs || message.publishTimeMs).toISOString()}`;
     const fate = { handler, state: 'retrying', detail } as const;
-    this.#match(message, letter, false)?.copies.set(`retry ${handler}`, { id: message.id, subscription, fate });
+    const copy = { id: message.id, subscription, fate, dueMs: letter.dueMs };
+    this.#match(message, letter, false)?.copies.set(`retry ${handler}`, copy);
   }
 
   #addDeadLetter(message: ReceivedMessage, queue: DeadLetterQueue): void {

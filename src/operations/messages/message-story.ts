@@ -8,38 +8,49 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import { consumesTopic } from '../dead-letters/stored-letter.js';
 import { loadAutoCodec } from '../installed-codec.js';
+import { redactPropertyValue } from '../redact-tree.js';
 import { renderStart } from '../render-value.js';
 import { decodeForDisplay } from '../tail-topic.js';
 import { traceIdOf } from '../trace-id.js';
 import type { Inspection } from './inspection.js';
-import type { FoundMessage } from './message-search.js';
+import type { FoundCopy, FoundMessage } from './message-search.js';
 import { findRelatedWorkflows, type WorkflowLookup } from './related-workflows.js';
 import type { HandlerFate, MessageStory } from './types.js';
 
 const MAX_PAYLOAD_LENGTH = 16_384;
 
+/** Receives the whole decoded payload of a story, before any redaction. */
+export type PayloadListener = (story: MessageStory, payload: unknown) => Promise<void>;
+
 export async function buildStories(
   all: readonly FoundMessage[],
   inspection: Inspection,
   lookup: WorkflowLookup | undefined,
+  onPayload?: PayloadListener,
 ): Promise<MessageStory[]> {
   const stories: MessageStory[] = [];
   for (const found of all) {
     // An interrupted search may have missed a dead letter, so an acknowledgement would mislead.
     const known = inspection.signal.aborted ? { ...found, sourceId: undefined, copies: new Map() } : found;
-    stories.push(await buildStory(known, inspection, lookup));
+    const payload = await decodePayloadOf(found, inspection);
+    const story = await buildStory(known, payload, inspection, lookup);
+    await onPayload?.(story, payload);
+    stories.push(story);
   }
   return stories;
 }
 
 async function buildStory(
   found: FoundMessage,
+  payload: unknown,
   inspection: Inspection,
   lookup: WorkflowLookup | undefined,
 ): Promise<MessageStory> {
   const { originId: id, originTopic: topic, publishTimeMs, message } = found;
   const { plans } = inspection.start;
   const consumers = plans.filter((plan) => consumesTopic(plan, topic));
+  // The message may have passed through any handler, so the rules of all of them apply.
+  const redact = combineRedactRules(plans.map((plan) => plan.redact));
   const shown = (text: string): string => redactAndTruncate(text, plans);
   const key = keyAsString(message.key);
   const handlers: HandlerFate[] = [];
@@ -57,34 +68,34 @@ async function buildStory(
     key: key && shown(key),
     traceId: traceIdOf(message.properties),
     properties: Object.fromEntries(
-      Object.entries(message.properties).map(([name, value]) => [shown(name), shown(value)]),
+      Object.entries(message.properties).map(([name, value]) => [shown(name), shown(redactPropertyValue(name, value, redact))]),
     ),
-    payload: await renderPayload(found, consumers[0], inspection),
+    payload: (await renderStart(payload, redact, MAX_PAYLOAD_LENGTH)).text,
     workflows: workflows ?? [],
   };
 }
 
-/** The message may have passed through any handler, so the rules of all of them apply. */
-async function renderPayload(
-  found: FoundMessage,
-  plan: HandlerPlan | undefined,
-  { start, transport }: Inspection,
-): Promise<string> {
+async function decodePayloadOf(found: FoundMessage, { start, transport }: Inspection): Promise<unknown> {
+  const plan = start.plans.find((each) => consumesTopic(each, found.originTopic));
   const declared = (plan && findByOrigin(plan.readers, found))?.codec ?? jsonCodec;
   const codec = declared === jsonCodec ? await loadAutoCodec() : declared;
   const { payload } = await decodeForDisplay(found.message, codec, new WriterSchemas(transport));
-  const redact = combineRedactRules(start.plans.map((each) => each.redact));
-  return (await renderStart(payload, redact, MAX_PAYLOAD_LENGTH)).text;
+  return payload;
+}
+
+/** A dead letter may have been redriven or purged, and a retry that is due may have run. */
+function fateWithoutAcknowledgement({ fate, dueMs = 0 }: FoundCopy, nowMs: number): HandlerFate {
+  if (dueMs > nowMs) return fate;
+  return { ...fate, state: 'unknown', detail: `last known as ${fate.state}: ${fate.detail}` };
 }
 
 async function fateOf(found: FoundMessage, plan: HandlerPlan, inspection: Inspection): Promise<HandlerFate> {
   const { name: handler, spec } = plan;
   const copies = [...found.copies.values()].filter(({ fate }) => fate.handler === handler);
-  for (const { subscription, id, fate } of copies.toReversed()) {
-    const isAcknowledged = await inspection.isAcknowledged(subscription, id);
-    if (isAcknowledged !== true) {
-      return isAcknowledged === false ? fate : { ...fate, detail: `last known: ${fate.detail}` };
-    }
+  for (const copy of copies.toReversed()) {
+    const isAcknowledged = await inspection.isAcknowledged(copy.subscription, copy.id);
+    if (isAcknowledged === false) return copy.fate;
+    if (isAcknowledged === undefined) return fateWithoutAcknowledgement(copy, inspection.clock.now());
   }
   if (plan.isBroadcast) {
     const detail = 'the broker does not record which workers received a broadcast';

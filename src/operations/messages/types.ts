@@ -20,7 +20,7 @@ export interface FindOptions extends MessageRange {
 
 export interface HandlerFate {
   readonly handler: string;
-  /** `waiting` includes a handler that is running. */
+  /** `waiting` includes a handler that is running. The detail of `unknown` has the last known state, if there is one. */
   readonly state: 'waiting' | 'retrying' | 'dead-lettered' | 'acknowledged' | 'unknown';
   readonly detail?: string | undefined;
   readonly deadLetterId?: string | undefined;

@@ -12,6 +12,7 @@ import { createJsonEncoder } from '../../json-encoder.js';
 import { isJson, describeJsonSyntaxError } from '../../json-input.js';
 import { indent } from '../../json-layout.js';
 import { toJsonWithBase64Strings } from '../../json-text.js';
+import { redactPropertyValue } from '../../redact-tree.js';
 import { CompactJson, renderCompact, renderValue } from '../../render-value.js';
 import { moveUserFramesFirst } from '../../stack-trace.js';
 import { LetterPayloadCodec } from '../letter-payload-codec.js';
@@ -73,7 +74,7 @@ export class LetterPresenter {
       schemaType: this.#decoded.schema?.type,
       properties: Object.entries(properties)
         .filter(([name]) => !DEAD_LETTER_PROPERTIES.includes(name))
-        .map(([name, value]) => [shown(name), shown(value)]),
+        .map(([name, value]) => [shown(name), shown(redactPropertyValue(name, value, this.stored.redactRule))]),
       payloadError: optional(this.#decoded.payloadError),
       payloadBytes: this.#bytes.length,
       isJson: this.#payloadText.format === 'json',
