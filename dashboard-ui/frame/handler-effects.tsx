@@ -18,10 +18,12 @@ export function HandlerEffects({ action, isAffected }: Props): VNode {
   return (
     <Preview poll={{ ...poll, data: poll.data?.isLoading === true ? undefined : poll.data }}>
       {({ handlers }) =>
-        handlers.filter(isAffected).flatMap((handler) => [
-          <Pause key={`pause ${handler.name}`} action={action} handler={handler} />,
-          <Outputs key={`outputs ${handler.name}`} handler={handler} all={handlers} />,
-        ])
+        handlers
+          .filter(isAffected)
+          .flatMap((handler) => [
+            <Pause key={`pause ${handler.name}`} action={action} handler={handler} />,
+            <Outputs key={`outputs ${handler.name}`} handler={handler} all={handlers} />,
+          ])
       }
     </Preview>
   );

@@ -50,7 +50,14 @@ export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
                   { header: 'Waits in', cell: ({ waitsIn }) => waitsIn },
                   { header: 'Failures', cell: ({ failures }) => failures, numeric: true },
                   { header: 'Due', cell: ({ dueMs }) => (dueMs === 0 ? 'now' : formatTime(dueMs)) },
-                  { header: '', cell: ({ id }) => <Action label="Run now" run={() => run(id)} /> },
+                  {
+                    header: '',
+                    cell: ({ id }) => (
+                      <Action label="Run now" confirm={{ title: `Run the retry of ${id} now?` }} run={() => run(id)}>
+                        <p>A failure counts as an attempt.</p>
+                      </Action>
+                    ),
+                  },
                 ]}
               />
             </Card>

@@ -34,7 +34,9 @@ describe.for([
   { topic: 'a plain topic', partitions: 0 },
   { topic: 'a partitioned topic', partitions: 3 },
 ])('on $topic', ({ partitions }) => {
-  test('with the admin API, a message shows its state, and a replay runs only finished messages', async ({ pulsar }) => {
+  test('with the admin API, a message shows its state, and a replay runs only finished messages', async ({
+    pulsar,
+  }) => {
     const service = await incident(pulsar, partitions, pulsar.address.adminUrl);
     const { call, expectState, ledger } = service;
     for (const key of FINISHED) await expectState(key, 'charge', 'acknowledged');

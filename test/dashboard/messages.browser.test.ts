@@ -48,6 +48,7 @@ it('an operator publishes, opens, retries and replays a message, and pauses work
 
   await page.evaluate(`location.hash = '/messages/retries/index'`);
   await click('Run now');
+  await dialog.getByRole('button', { name: 'Run now' }).click();
   await page.getByText('1 retry is due now.').waitFor();
   await page.evaluate(`location.hash = '/messages'`);
   await page.getByText('index: acknowledged').waitFor();

@@ -36,7 +36,10 @@ function describeFailure({ count, isInDoubt }: PublishOutcome, error: Error): [s
   }
   if (!(error instanceof TransportError && error.retriable)) return [400, `Nothing was published: ${error.message}`];
   // The text of a timeout leaves open whether the broker processed the request, but that request was not the message.
-  return [503, `Nothing was published: ${error.code === 'CALL_TIMED_OUT' ? 'the broker did not answer' : error.message}`];
+  return [
+    503,
+    `Nothing was published: ${error.code === 'CALL_TIMED_OUT' ? 'the broker did not answer' : error.message}`,
+  ];
 }
 
 async function publish(

@@ -15,8 +15,10 @@ import { HttpError, getRoute, postRoute, type Route, type RouteRequest } from '.
 const COUNT_CHANGED_NOTE = 'Nothing was replayed, because the number of messages has changed. This is the new count.';
 
 /** What the operator asked for. */
-export interface ReplayRequest
-  extends Pick<ReplayOptions, 'handler' | 'key' | 'types' | 'again' | 'newest' | 'replace' | 'from' | 'dryRun'> {
+export interface ReplayRequest extends Pick<
+  ReplayOptions,
+  'handler' | 'key' | 'types' | 'again' | 'newest' | 'replace' | 'from' | 'dryRun'
+> {
   readonly sinceMs: number;
   /** The time of the request if it had no end, so that a count and its replay have the same range. */
   readonly untilMs: number;
@@ -97,7 +99,10 @@ class ReplayJobs {
     const count = this.latest;
     const request = this.#request;
     if (count?.id !== id || !count.canConfirm || request === undefined) {
-      throw new HttpError(409, 'this count has been replayed, or another has replaced it; close this dialog to see which');
+      throw new HttpError(
+        409,
+        'this count has been replayed, or another has replaced it; close this dialog to see which',
+      );
     }
     return this.#begin({ ...request, dryRun: false }, async (replay) => {
       // The workers may have finished messages that the count skipped, which the replay would now run as well.
@@ -150,7 +155,9 @@ class ReplayJobs {
     const signal = AbortSignal.any([cancellation, context.signal]);
     const options = { ...others, since: new Date(sinceMs), until: new Date(untilMs), signal, onProgress };
     try {
-      return context.outsideRequest(() => new Messages(applicationOptionsOf(context)).prepareReplay(workflows, options));
+      return context.outsideRequest(() =>
+        new Messages(applicationOptionsOf(context)).prepareReplay(workflows, options),
+      );
     } catch (error) {
       throw error instanceof ConfigurationError ? new HttpError(400, this.#describe(error)) : error;
     }

@@ -68,7 +68,10 @@ async function buildStory(
     key: key && shown(key),
     traceId: traceIdOf(message.properties),
     properties: Object.fromEntries(
-      Object.entries(message.properties).map(([name, value]) => [shown(name), shown(redactPropertyValue(name, value, redact))]),
+      Object.entries(message.properties).map(([name, value]) => [
+        shown(name),
+        shown(redactPropertyValue(name, value, redact)),
+      ]),
     ),
     payload: (await renderStart(payload, redact, MAX_PAYLOAD_LENGTH)).text,
     workflows: workflows ?? [],
