@@ -1,4 +1,5 @@
 // The routes of the Messages view, and those that lead from a workflow to its failing step and its message.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { TransportError, days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
@@ -9,6 +10,7 @@ import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import type { WorkflowList, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { withSharedLifecycle } from '../../src/operations/dead-letters/browsing/shared-application-options.js';
 import type { FindResult } from '../../src/operations/messages/types.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
 import { callApi } from '../support/dashboard-api.js';
 import { transportWith } from '../support/fakes/transport-with.js';
 import { chargingService, priced, startWithDashboard } from './charging-service.js';
@@ -30,6 +32,25 @@ async function billing(plugins: Plugin[] = [], clock?: FakeClock) {
   });
   const config = { handlers: [handler], plugins, clock, logger: recordedLog().logger };
   return { received, ...(await startWithDashboard(config, embedded({ clock }))) };
+}
+
+/** A clock that advances by `stepMs` at short intervals, for a client on a real socket. */
+function steppingClock(): { readonly clock: FakeClock; stepMs: number } {
+  const time = { clock: new FakeClock(), stepMs: 1 };
+  const stop = new AbortController();
+  const stepping = (async () => {
+    while (!stop.signal.aborted) {
+      await time.clock.advanceBy(time.stepMs);
+      await sleep(2);
+    }
+  })();
+  closedAfterTest({
+    async close() {
+      stop.abort();
+      await stepping;
+    },
+  });
+  return time;
 }
 
 describe('the publish form', () => {
@@ -245,15 +266,14 @@ it.each<[string, Plugin[]]>([
 ])('a publish %s plugins to a frozen broker says that nothing was published', async (_, plugins) => {
   const broker = await switchableBroker();
   await broker.start();
-  const clock = new FakeClock();
-  const transport = wire({ serviceUrl: broker.serviceUrl, clock, keepAliveMs: days(1), operationTimeoutMs: 1_000 });
+  const time = steppingClock();
+  const transport = wire({ serviceUrl: broker.serviceUrl, clock: time.clock, keepAliveMs: days(1) });
   const { board } = await startWithDashboard({ handlers: [charge], plugins, logger: recordedLog().logger }, transport);
   broker.freeze();
+  time.stepMs = 5_000;
 
-  let reply: unknown;
-  const form = { topic: 'persistent://public/default/orders', payload: '7' };
-  void callApi(board, 'messages/publish', form).then((answer) => (reply = answer));
-  await expect.poll(() => clock.advanceBy(10_000).then(() => reply), { interval: 5 }).toBeDefined();
+  const reply = await callApi(board, 'messages/publish', { topic: 'persistent://public/default/orders', payload: '7' });
+  time.stepMs = 1;
   broker.thaw();
 
   expect(reply).toEqual({ status: 503, body: { error: 'Nothing was published: the broker did not answer' } });

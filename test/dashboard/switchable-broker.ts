@@ -9,11 +9,13 @@ import { closedAfterTest } from '../support/closed-after-test.js';
 export async function switchableBroker() {
   const { broker } = closedAfterTest(embedded());
   let server: Awaited<ReturnType<typeof serveBroker>> | undefined;
+  let isFrozen = false;
   const upstreams = new Set<Socket>();
   const proxy = createServer((client) => {
     if (server === undefined) return void client.destroy();
     const upstream = connect(server.port, '127.0.0.1');
     upstreams.add(upstream);
+    if (isFrozen) upstream.cork();
     pipeline(client, upstream, client, () => upstreams.delete(upstream));
   });
   await once(closedAfterTest(proxy).listen(0, '127.0.0.1'), 'listening');
@@ -22,11 +24,13 @@ export async function switchableBroker() {
     async start(): Promise<void> {
       server = await serveBroker(broker);
     },
-    /** The open connections stay open, and their requests get no answer. */
+    /** Connections stay open, and their requests get no answer. */
     freeze(): void {
+      isFrozen = true;
       for (const upstream of upstreams) upstream.cork();
     },
     thaw(): void {
+      isFrozen = false;
       for (const upstream of upstreams) upstream.uncork();
     },
     async close(): Promise<void> {
