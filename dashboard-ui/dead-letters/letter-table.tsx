@@ -24,7 +24,11 @@ export function LetterTable({ place, page, filter }: Props): VNode {
   const ids = [...selection.keys];
   const actions =
     ids.length > 0 ? (
-      <ChangeButtons target={{ ids }} noun={`${formatCount(ids.length)} selected`} onConfirmed={selection.clear} />
+      <ChangeButtons
+        target={{ ids, group: filter.group }}
+        noun={`${formatCount(ids.length)} selected`}
+        onConfirmed={selection.clear}
+      />
     ) : (
       filter.search !== undefined &&
       page.total > 0 && (

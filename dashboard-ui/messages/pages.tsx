@@ -5,14 +5,17 @@ import type { FindResult, MessageStory } from '../../src/operations/messages/typ
 import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { formatTime, plural, shortTopic } from '../frame/format.js';
-import { Card, Empty, Facts, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
+import { Card, Empty, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
 import { href, type Page, type PageProps } from '../frame/router.js';
 import { Table } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
 import { FindForm } from './find-form.js';
-import { Notes, RetriesPage, SCAN_INTERVAL_MS } from './repairs.js';
-import { ReplayAction, ReplayProgress } from './replay.js';
-import { HandlerLink, HandlerName, retriesHref, useHandlerLabel } from '../frame/handler-name.js';
+import { MessagePage, workflowLink } from './message-page.js';
+import { Notes, RetriesPage } from './repairs.js';
+import { ReplayCard } from './replay-card.js';
+import { ReplayAction } from './replay-dialogs.js';
+import { ScanAge, useScan } from './scan.js';
+import { HandlerName, retriesHref, useHandlerLabel } from '../frame/handler-name.js';
 
 export const pages: Page[] = [
   { path: '/messages', component: MessagesPage },
@@ -22,7 +25,7 @@ export const pages: Page[] = [
 
 function MessagesPage({ query }: PageProps): VNode {
   const { topics = [], handlers = [] } = usePoll<MessageChoices>('messages/choices').data ?? {};
-  const poll = usePoll<FindResult>('messages', query, SCAN_INTERVAL_MS);
+  const poll = useScan<FindResult>('messages', query);
   const options = topics.map((topic) => (
     <option key={topic} value={topic}>
       {shortTopic(topic)}
@@ -43,15 +46,15 @@ function MessagesPage({ query }: PageProps): VNode {
           <Field label="Key">
             <input name="key" autocomplete="off" />
           </Field>
-          <Field label="Payload" hint="JSON. Every subscription of the topic receives it.">
+          <Field label="Payload" hint="One JSON value. Every subscription of the topic receives it.">
             <textarea name="payload" required rows={5} spellcheck={false} />
           </Field>
         </Action>
         <ReplayAction handlers={handlers} />
       </PageHeader>
-      <ReplayProgress />
+      <ReplayCard />
       <FindForm query={query} topics={topics} onFind={poll.refresh} />
-      <Loaded poll={poll}>{(result) => <MessageList {...result} />}</Loaded>
+      <Loaded poll={poll}>{(result) => <MessageList result={result} age={<ScanAge poll={poll} />} />}</Loaded>
       <Card title="Waiting retries">
         <div class="row">
           {handlers.map((name) => (
@@ -65,7 +68,8 @@ function MessagesPage({ query }: PageProps): VNode {
   );
 }
 
-function MessageList({ messages, scanned, sinceMs, notes, workflows }: FindResult): VNode {
+function MessageList({ result, age }: { readonly result: FindResult; readonly age: VNode }): VNode {
+  const { messages, scanned, sinceMs, notes, workflows } = result;
   const labelOf = useHandlerLabel();
   const extent =
     sinceMs === 0 ? 'The newest messages' : `Scanned ${plural(scanned, 'message')} since ${formatTime(sinceMs)}`;
@@ -74,7 +78,7 @@ function MessageList({ messages, scanned, sinceMs, notes, workflows }: FindResul
   return (
     <>
       {workflows && <Card title="Workflows with this id">{workflows.map(workflowLink)}</Card>}
-      <Card flush note={extent}>
+      <Card flush note={extent} actions={age}>
         <Table
           label="Messages"
           rows={messages}
@@ -94,83 +98,5 @@ function MessageList({ messages, scanned, sinceMs, notes, workflows }: FindResul
       </Card>
       <Notes notes={notes} />
     </>
-  );
-}
-
-function MessagePage({ params: { id = '' }, query }: PageProps): VNode {
-  const poll = usePoll<FindResult>('messages', { ...Object.fromEntries(query), term: id }, SCAN_INTERVAL_MS);
-  return (
-    <>
-      <PageHeader title={`Message ${id}`} back={{ href: href(['messages']), label: 'Messages' }} />
-      <Loaded poll={poll}>
-        {({ messages, notes }) => (
-          <>
-            {messages.length === 0 && (
-              <Empty title="The message was not found">
-                {query.has('sinceMs') && (
-                  <a href={href(['messages', id], { untilMs: query.get('untilMs') })}>Search the 24 hours before</a>
-                )}
-              </Empty>
-            )}
-            {messages.map((story) => (
-              <Story key={story.id} story={story} />
-            ))}
-            <Notes notes={notes} />
-          </>
-        )}
-      </Loaded>
-    </>
-  );
-}
-
-function Story({ story }: { readonly story: MessageStory }): VNode {
-  const { traceId, workflows } = story;
-  const traceUrl = usePoll<MessageChoices>('messages/choices').data?.traceUrl;
-  return (
-    <Card title={shortTopic(story.topic)}>
-      <Facts
-        items={[
-          ['Key', story.key],
-          ['Published', <Time ms={story.publishTimeMs} />],
-          [
-            'Trace',
-            traceId && traceUrl ? (
-              <a href={traceUrl.replaceAll('{traceId}', traceId)} rel="noreferrer">
-                {traceId}
-              </a>
-            ) : (
-              traceId
-            ),
-          ],
-          ['Workflows', workflows.length > 0 && workflows.map(workflowLink)],
-          ...Object.entries(story.properties),
-        ]}
-      />
-      <Table
-        label="Handlers"
-        rows={story.handlers}
-        rowKey={({ handler }) => handler}
-        columns={[
-          { header: 'Handler', cell: ({ handler }) => <HandlerLink name={handler} /> },
-          {
-            header: 'State',
-            cell: ({ state, deadLetterId }) =>
-              deadLetterId ? <a href={href(['dead-letters', 'letters', deadLetterId])}>{state}</a> : state,
-          },
-          { header: 'Detail', cell: ({ detail }) => detail },
-        ]}
-      />
-      <div class="value" role="group" aria-label="Payload">
-        <pre tabIndex={0}>{story.payload}</pre>
-      </div>
-    </Card>
-  );
-}
-
-function workflowLink({ name, id, status }: MessageStory['workflows'][number]): VNode {
-  return (
-    <div>
-      <a href={href(['workflows', name, id])}>{`${name} ${id}: ${status}`}</a>
-    </div>
   );
 }
