@@ -40,7 +40,7 @@ it('a counted replay runs with one click, with the same handler, range and maske
   await publish('tok_1');
   await expect.poll(() => ledger.audit, WAIT).toHaveLength(3);
   await expectAccessible(page);
-  await click('Replay 1 message');
+  await dialog.getByRole('button', { name: 'Replay 1 message' }).click();
 
   await page.getByText('Replayed 1 of 1').waitFor();
   expect(ledger.audit.toSorted()).toEqual(['other', 'tok_1', 'tok_1', 'tok_1']);

@@ -53,6 +53,7 @@ it('an operator publishes, opens, retries and replays a message, and pauses work
   await page.evaluate(`location.hash = '/messages'`);
   await page.getByText('index: acknowledged').waitFor();
   await click('Replay');
+  await dialog.getByLabel('Handler').selectOption('index');
   await dialog.getByLabel('Since').fill('2020-01-01T00:00');
   await dialog.getByLabel('Only count').uncheck();
   await click('Start');
