@@ -112,6 +112,8 @@ it("a redrive from a group's page names the pause and the outputs, and reports i
 
 it('the messages and the waiting retries follow changes from outside the tab', async (context) => {
   const { page, call, publish, faults, expectState } = await openService(context, '/messages');
+  // The pause between two refreshes grows with the time that a scan takes.
+  page.setDefaultTimeout(WAIT.timeout);
   await call('handler/pause', { handler: 'charge' });
   faults.busy.add('k1');
   await publish('k1');
