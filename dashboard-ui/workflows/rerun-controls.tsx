@@ -35,7 +35,7 @@ export function RerunNotice({ preview }: { readonly preview: Poll<RerunPreview> 
   );
 }
 
-interface Choice {
+export interface Choice {
   readonly from: string;
   readonly keepFinished: boolean;
 }

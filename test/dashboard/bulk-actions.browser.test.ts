@@ -31,6 +31,17 @@ async function startMany({ workflows }: Shop, name: string, count: number, statu
   await expect.poll(() => workflows.list({ name, status })).toHaveLength(count);
 }
 
+/** The worker reads all paused types at once, with its next scan. A parcel that does not complete shows that it has. */
+async function pauseTypeAndWait({ workflows }: Shop, name: string): Promise<void> {
+  for (const type of [name, 'parcel']) await workflows.pauseType(type);
+  let count = 0;
+  const isProbeParked = async (): Promise<boolean> => {
+    await workflows.start('parcel', { id: `probe-${count++}`, input: 'tea' });
+    return (await workflows.list({ name: 'parcel', status: 'running' })).some(({ error }) => error !== undefined);
+  };
+  await expect.poll(isProbeParked, { interval: 200 }).toBe(true);
+}
+
 /** Each purchase charges, fails to ship and refunds. If the answer is `lost`, its rollback waits instead. */
 async function openPurchases(context: TestContext, count: number, answer: 'refused' | 'lost') {
   const shop = new PayingShop();
@@ -136,7 +147,7 @@ test('the list and the bulk dialogs show that a request waits for a paused type'
   const shop = await openShop(context);
   shop.faults.refunds = true;
   await startMany(shop, 'order', 2, 'stuck');
-  await shop.workflows.pauseType('order');
+  await pauseTypeAndWait(shop, 'order');
   const page = await browser.open(context, shop.board, '/workflows?status=stuck');
   await expectBadges(page, 'w-0', ['stuck', 'type paused']);
 

@@ -1,6 +1,7 @@
 // Adds to the selection of a bulk action what each request will have to wait for.
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import type { BulkAction } from '../../operations/workflows/bulk-actions.js';
+import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
 import {
   selectWorkflows,
   type SelectedWorkflow,
@@ -41,6 +42,7 @@ async function findOwnDelay(
   // These leave out a paused workflow, and are the remedy for the other states.
   if (action === 'resume' || action === 'retry') return undefined;
   if (status === 'blocked') return status;
-  if (await operations.isPaused({ name, id }).catch(ignoreDamagedOrUnreadable)) return 'paused';
+  const record = await operations.clientFor(name).describeOrOutline(name, id);
+  if (record !== undefined && (await isPaused(operations, record).catch(ignoreDamagedOrUnreadable))) return 'paused';
   return status === 'stuck' && action === 'cancel' ? status : undefined;
 }

@@ -1,6 +1,7 @@
 // The rows of the workflow list, with the pauses and requests that a status does not show.
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
+import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
 import type { WorkflowOperations, WorkflowSearch } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { isParkedByPause } from '../../workflow/pauses/pauses.js';
@@ -34,7 +35,7 @@ async function readRequests(operations: WorkflowOperations, record: WorkflowReco
   if (hasEnded(status)) return NO_REQUESTS;
   return {
     // The inbox of a blocked workflow may be too large to load.
-    isPaused: (status !== 'blocked' || isParkedByPause(record)) && (await operations.isPaused(record)),
+    isPaused: (status !== 'blocked' || isParkedByPause(record)) && (await isPaused(operations, record)),
     hasPendingResume: status === 'stuck' && (await operations.hasPendingEvent(record, 'resume')),
     hasCancellation: await operations.hasCancellation(record),
   };
