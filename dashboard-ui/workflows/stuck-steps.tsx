@@ -55,6 +55,11 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForwar
             cell: (step) => (
               <div class="stack">
                 <strong>{nameStuckStep(step)}</strong>
+                {step.idempotencyKey !== undefined && (
+                  <div>
+                    Idempotency key: <span class="mono">{step.idempotencyKey}</span>
+                  </div>
+                )}
                 <div>
                   {QUESTION_BY_KIND[step.kind]}
                   {step.kind === 'unknown-effect' && canGoForward && ' Retry goes forward with the same key instead.'}
@@ -73,7 +78,6 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForwar
               </div>
             ),
           },
-          { header: 'Idempotency key', cell: ({ idempotencyKey }) => <span class="mono">{idempotencyKey}</span> },
         ]}
       />
     </Card>
