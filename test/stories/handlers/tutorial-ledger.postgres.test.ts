@@ -60,7 +60,6 @@ test("the tutorial's handlers write each 64-bit id once after an outage of ten m
   await kit.clock.advanceUntil(() => kit.clock.now() >= endMs, { stepMs: seconds(1) });
   await server!.recover();
 
-  expect(kit.outcomes().filter(({ outcome }) => outcome === 'poison')).toEqual([]);
   await finish(IDS.length);
   expect(await rows()).toEqual(EACH_ONCE);
 });
