@@ -49,7 +49,7 @@ const quote = defineWorkflow({
     try {
       await flow.signal('approved');
     } catch (error) {
-      // This cleanup has a wait, which a second cancellation rejects.
+      // This cleanup has a wait, which a repeated cancellation must not reject.
       if (id.endsWith('sample')) {
         await flow.signal('returned');
         await flow.step('refund', () => call('refund', id));

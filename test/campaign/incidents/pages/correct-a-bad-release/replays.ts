@@ -49,8 +49,13 @@ export const replacedQuotes: Drill = {
     await site.expectEffects({ 'high-waiting': ['save 1900', 'save 1000'], 'high-paused': ['save 1900'] });
     await site.run('pulsework workflows unpause quote high-paused');
     await site.untilStatus('quote', 'high-paused', 'cancelled');
+    // The repeat cancels the sample again, which must go on waiting for its return.
+    await site.paste(section.block(1), { mayFail: true });
+    await site.expectEffects({ ...each(unapproved, ['save 1900', 'save 1000']), 'high-sample': ['save 1900'] });
+    await site.run('pulsework workflows signal quote high-sample returned');
+    await site.untilStatus('quote', 'high-sample', 'cancelled');
     if (section.says('Let those runs end, and repeat the replay')) await site.paste(section.block(1));
-    await site.expectEffects(each(unapproved, ['save 1900', 'save 1000']));
+    await site.expectEffects({ 'high-sample': ['save 1900', 'refund', 'save 1000'] });
     section.requireWarning('Unpause paused runs first', section.block(1));
     section.requireWarning('start a deleted or cancelled workflow again', section.block(1));
     section.requireWarning('If the workflows charge or ship, do not run that command', section.block(1));
