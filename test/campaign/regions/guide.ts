@@ -6,6 +6,7 @@ import * as pulsework from 'pulsework';
 import * as operations from 'pulsework/operations';
 import * as postgres from 'pulsework/postgres';
 import * as workflow from 'pulsework/workflow';
+import * as zod from 'zod';
 import { Guide } from '../drills/guide.js';
 
 export const standbyCommands = (tenant: string): string[] =>
@@ -35,6 +36,7 @@ export function loadSample(heading: string, tenant: string, { databaseUrl, decla
     'pulsework/operations': operations,
     'pulsework/postgres': postgres,
     'pulsework/workflow': workflow,
+    zod,
   };
   const scope = { module: { exports: {} }, require: (specifier: string) => imports[specifier], ...declared };
   Reflect.apply(compileFunction(code, Object.keys(scope)), undefined, Object.values(scope));
