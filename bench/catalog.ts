@@ -35,6 +35,7 @@ import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { startBenchmark } from './worker/start-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
+import { cancelAllBenchmark } from './workflow/cancel-all-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
 import { streamBenchmark } from './workflow/stream-benchmark.js';
@@ -79,6 +80,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   workflowBenchmark,
   workflowSleepersBenchmark,
   streamBenchmark,
+  cancelAllBenchmark,
   rehearseBenchmark,
   ...scaleBenchmarks,
   startupBenchmark,

@@ -12,6 +12,7 @@ import type { RerunChoice } from '../../workflow/rerun/rerun-request.js';
 import { canRetry } from './actions.js';
 import {
   RESUMABLE_STATUSES,
+  groupSizeFor,
   skipReasonOf,
   type AcceptedRisks,
   type BulkAction,
@@ -26,6 +27,7 @@ import {
   latestRequestMsOf,
   type ResumeObstacle,
 } from './bulk-eligibility.js';
+import { mapInGroups } from './bulk-groups.js';
 import { isRoot, wasStopped } from './bulk-retry-scope.js';
 import { findForks, type ForkSearch } from './fork-search.js';
 import { describeRerun, type RerunWarning } from './rerun-warnings.js';
@@ -80,6 +82,13 @@ interface Candidates {
 interface Candidate extends SelectedWorkflow {
   /** When the workflow last had the request, or 0. */
   readonly requestMs?: number;
+}
+
+/** Why a match is left out, or its candidate. It has none of these if the action has nothing to do. */
+interface Inspection {
+  readonly leftOut?: LeftOutWorkflow;
+  readonly cancelled?: WorkflowKey;
+  readonly candidate?: Candidate;
 }
 
 export interface WorkflowSelection {
@@ -186,21 +195,26 @@ async function findCandidates(
   const memo = new ReadMemo();
   const isCrashingWanted = includesCrashing ?? filter.id !== undefined;
   let last: Candidate | undefined;
-  for await (const record of searchAll(operations, filter, eligibleStatusesFor(action, filter.status))) {
-    if ((record.retriedMs ?? 0) > (last?.requestMs ?? Infinity)) continue;
-    const obstacle = await findObstacle(operations, action, record, { isCrashingWanted, force, memo });
-    if (obstacle !== undefined) {
-      leftOut.push({ name: record.name, id: record.id, reason: obstacle });
-      continue;
-    }
+  const inspect = async (record: WorkflowRecord): Promise<Inspection> => {
+    const { name, id, retriedMs = 0 } = record;
+    if (retriedMs > (last?.requestMs ?? Infinity)) return {};
+    const reason = await findObstacle(operations, action, record, { isCrashingWanted, force, memo });
+    if (reason !== undefined) return { leftOut: { name, id, reason } };
     const candidate = await toCandidate(operations, action, record, force);
-    const isLeftOut = candidate?.wasCancelled === true && filter.id === undefined;
-    if (isLeftOut) cancelled.push({ name: record.name, id: record.id });
-    if (candidate === undefined || isLeftOut) continue;
-    found.set(workflowKeyString(record), { ...candidate, requestMs: await requestMsOf(record) });
-    if (found.size > limit + 1) found.delete(workflowKeyString(lastInLine(found, limit) as Candidate));
-    last = lastInLine(found, limit);
-    if (last?.requestMs === 0) break;
+    if (candidate?.wasCancelled === true && filter.id === undefined) return { cancelled: { name, id } };
+    return candidate === undefined ? {} : { candidate: { ...candidate, requestMs: await requestMsOf(record) } };
+  };
+  const records = searchAll(operations, filter, eligibleStatusesFor(action, filter.status));
+  for await (const inspections of mapInGroups(operations, records, inspect, groupSizeFor(action))) {
+    for (const each of inspections) {
+      if (each.leftOut !== undefined) leftOut.push(each.leftOut);
+      if (each.cancelled !== undefined) cancelled.push(each.cancelled);
+      if (each.candidate === undefined) continue;
+      found.set(workflowKeyString(each.candidate), each.candidate);
+      if (found.size > limit + 1) found.delete(workflowKeyString(lastInLine(found, limit) as Candidate));
+      last = lastInLine(found, limit);
+      if (last?.requestMs === 0) return { found, cancelled, leftOut };
+    }
   }
   return { found, cancelled, leftOut };
 }
@@ -281,6 +295,7 @@ async function withStepsAtRisk(
   finder: StepsAtRiskFinder,
   selected: readonly SelectedWorkflow[],
 ): Promise<SelectedWorkflow[]> {
+  await finder.readAhead(selected);
   const workflows: SelectedWorkflow[] = [];
   for (const workflow of selected) {
     const stepsAtRisk = await finder.find(workflow);

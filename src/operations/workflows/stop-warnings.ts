@@ -6,6 +6,7 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { commandsWithUnansweredRequest } from '../../workflow/records/unanswered-requests.js';
 import { describeWait } from '../../workflow/replay/command.js';
+import { readInGroups } from './bulk-groups.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -14,13 +15,12 @@ export async function findAlreadyCancelled(
   operations: WorkflowOperations,
   workflows: readonly Pick<WorkflowRecord, 'name' | 'id' | 'status'>[],
 ): Promise<WorkflowKey[]> {
-  const cancelled: WorkflowKey[] = [];
-  for (const { name, id, status } of workflows) {
-    // The history of a blocked workflow may be too large to load.
-    if (hasEnded(status) || status === 'blocked') continue;
-    if (await operations.hasCancellation({ name, id }).catch(ignoreDamagedOrUnreadable)) cancelled.push({ name, id });
-  }
-  return cancelled;
+  // The history of a blocked workflow may be too large to load.
+  const active = workflows.filter(({ status }) => !hasEnded(status) && status !== 'blocked');
+  const answers = await readInGroups(operations, active, (key) =>
+    operations.hasCancellation(key).catch(ignoreDamagedOrUnreadable),
+  );
+  return active.filter((_, index) => answers[index]).map(({ name, id }) => ({ name, id }));
 }
 
 /** Describes the remote steps and compensations whose request a termination cannot take back. */
