@@ -13,6 +13,7 @@ import { FakeClock } from 'pulsework/testing';
 import { test as base, describe, expect, onTestFinished, type TestContext } from 'vitest';
 import { databaseOf } from '../../src/ports/store-database.js';
 import { builtInTraitsOf } from '../../src/ports/store-traits.js';
+import { createWorkflowWrite } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import {
@@ -362,4 +363,37 @@ test("wake-ups use one connection while another application's commit blocks NOTI
   await postgres.waiting(1);
   await postgres.pool.query(`SELECT pg_terminate_backend(pid, 60000) FROM ${commits}`);
   expect(await wake('last')).toBe('NOTIFY');
+});
+
+test("a start and an end are confirmed while another application's commit blocks NOTIFY", async ({ postgres }) => {
+  const { schema } = postgres;
+  const worker = await openWorkflowStore({ pool: postgres.newPool(), schema });
+  const woken: string[] = [];
+  const ends: boolean[] = [];
+  onTestFinished(builtInTraitsOf(worker).wakeUps!.receive([KEY.name], ({ id }) => woken.push(id)));
+  onTestFinished(worker.changes.watch(KEY, 0, (news) => news.writeVersion ?? ends.push(news.ended)));
+  const clock = new FakeClock();
+  const store = await openWorkflowStore({ pool: postgres.newPool(), schema, clock });
+  const channel = builtInTraitsOf(store).wakeUps!;
+  const wake = (id: string) => channel.send({ ...KEY, id }, 0, () => Promise.resolve());
+  await expect.poll(() => clock.advanceBy(500).then(() => wake('first').then(() => woken))).toContain('first');
+  const sharedLocks = `SELECT FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ShareLock' AND objsubid = 1`;
+  await expect.poll(async () => (await postgres.pool.query(sharedLocks)).rowCount).toBe(1);
+  void outcomeOf(
+    postgres.newPool().query(`SET synchronous_commit = on; CREATE TABLE ${schema}.other (); NOTIFY other`),
+  );
+  const commits = `pg_stat_activity WHERE wait_event = 'SyncRep'`;
+  await expect.poll(async () => (await postgres.pool.query(`SELECT FROM ${commits}`)).rowCount).toBe(1);
+
+  channel.expectStart(KEY);
+  expect(await store.start(KEY, JOB, 0)).toBe(true);
+  const waking = wake(KEY.id);
+  const lease = await store.acquire(KEY, { ...LEASE, owner: 'one' });
+  await store.write(KEY, createWorkflowWrite(lease!, { change: { status: 'completed', result: 1 } }));
+
+  expect(await worker.get(KEY)).toMatchObject({ status: 'completed' });
+  await postgres.waiting(2);
+  await postgres.pool.query(`SELECT pg_terminate_backend(pid, 60000) FROM ${commits}`);
+  await waking;
+  await expect.poll(() => [woken.includes(KEY.id), ends.includes(true)]).toEqual([true, true]);
 });

@@ -22,16 +22,16 @@ import { eventually } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 
 const BUDGETS = {
-  'three-steps': { roundTrips: 10, flushes: 6, messages: 0 },
-  'three-slow-steps': { roundTrips: 13, flushes: 6, messages: 0 },
-  'twenty-steps': { roundTrips: 27, flushes: 23, messages: 0 },
-  'results-of-1-kb': { roundTrips: 10, flushes: 6, messages: 0 },
-  'results-of-100-kb': { roundTrips: 10, flushes: 6, messages: 0 },
-  signal: { roundTrips: 8, flushes: 4, messages: 0 },
-  trigger: { roundTrips: 10, flushes: 6, messages: 1 },
-  child: { roundTrips: 19, flushes: 10, messages: 0 },
-  remote: { roundTrips: 13, flushes: 7, messages: 2 },
-  stream: { roundTrips: 26, flushes: 7, messages: 0 },
+  'three-steps': { roundTrips: 8, flushes: 6, messages: 0 },
+  'three-slow-steps': { roundTrips: 11, flushes: 6, messages: 0 },
+  'twenty-steps': { roundTrips: 25, flushes: 23, messages: 0 },
+  'results-of-1-kb': { roundTrips: 8, flushes: 6, messages: 0 },
+  'results-of-100-kb': { roundTrips: 9, flushes: 6, messages: 0 },
+  signal: { roundTrips: 7, flushes: 4, messages: 0 },
+  trigger: { roundTrips: 9, flushes: 6, messages: 1 },
+  child: { roundTrips: 16, flushes: 10, messages: 0 },
+  remote: { roundTrips: 11, flushes: 7, messages: 2 },
+  stream: { roundTrips: 24, flushes: 7, messages: 0 },
 };
 
 const orders = topic('orders', { payload: z.string() });

@@ -19,6 +19,7 @@ async function startWorker() {
   addBuiltInTraits(store, {
     wakeUps: {
       send: async (woken) => listener(woken),
+      expectStart: () => () => undefined,
       receive: (_, given) => ((listener = given), () => undefined),
     },
   });

@@ -16,6 +16,7 @@ async function connect() {
   addBuiltInTraits(store, {
     wakeUps: {
       send: (_key, _nowMs, fallBack) => fleet.pause(1_000).then(() => void fallBacks.push(fallBack)),
+      expectStart: () => () => undefined,
       receive: () => () => undefined,
     },
   });

@@ -9,7 +9,7 @@ import {
   setConfigSql,
   type PostgresConnection,
 } from './postgres-connection.js';
-import type { PreparedStatements } from './prepared-statements.js';
+import type { PreparedStatements, TrailingNotification } from './prepared-statements.js';
 
 const SET_LIMITS_SQL = `SELECT set_config('lock_timeout', $1, true), ${setConfigSql(SHORT_TRANSACTION_LIMITS)}`;
 /** The subquery hides the length of the array, so that the server keeps one plan. */
@@ -25,6 +25,7 @@ export interface LockedStatement {
   readonly settings?: readonly string[] | undefined;
   /** For a frequent statement whose best plan does not depend on its values. */
   readonly isPrepared: boolean;
+  readonly notification?: TrailingNotification | undefined;
 }
 
 /** Takes one round trip where the driver allows that. Otherwise it takes three, and holds the locks for two. */

@@ -4,6 +4,7 @@ import { deferred } from '../../../core/base/waits.js';
 import type { PgClient } from './pg-driver.js';
 import type { PostgresResult, PostgresRow } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
+import { isConnectionError } from './postgres-errors.js';
 
 /** The socket must accept a pipeline in one write. Otherwise a worker could freeze halfway, and keep its locks. */
 const MAX_PIPELINED_LENGTH = 32 * 1024;
@@ -14,6 +15,13 @@ export interface PipelinedStatement {
   readonly text: string;
   /** Strings, numbers and arrays of them. */
   readonly values: readonly unknown[];
+}
+
+/** Statements that follow the commit of a pipeline, in a transaction of their own. Their error does not fail it. */
+export interface PipelineTrailer {
+  readonly statements: readonly PipelinedStatement[];
+  /** Receives whether the last statement, a SELECT, has returned a row. */
+  onCommitted(hasRows: boolean): void;
 }
 
 /** The protocol writer of `pg`. */
@@ -50,7 +58,10 @@ export async function runPipeline(
   connection: PostgresConnection,
   statements: readonly PipelinedStatement[],
   main: PipelinedStatement,
-  timeoutMs?: number,
+  {
+    timeoutMs,
+    trailer,
+  }: { readonly timeoutMs?: number | undefined; readonly trailer?: PipelineTrailer | undefined } = {},
 ): Promise<PostgresResult> {
   const parsedNames = PARSED_NAMES_BY_CLIENT.get(connection.client) ?? new Set();
   // After an error, it is unknown which statements exist.
@@ -58,6 +69,8 @@ export async function runPipeline(
   const answer = deferred<PostgresResult>();
   const rows: PostgresRow[] = [];
   let columns: readonly { readonly name: string }[] = [];
+  const commandTags: string[] = [];
+  let hasTrailerFailed = false as boolean;
   // `pg` returns a custom query as it is, and code that wraps `client.query` expects the methods of a promise. Tracing
   // may send a copy of this object, and would end its span twice for a real promise that also has a callback.
   const query = {
@@ -69,21 +82,29 @@ export async function runPipeline(
     // Timeouts and tracing replace this member.
     callback: (error?: Error, result?: PostgresResult): void =>
       result ? answer.resolve(result) : answer.reject(error),
-    submit: (protocol: Protocol): void => writeStatements(protocol, statements, main, parsedNames),
+    submit: (protocol: Protocol): void =>
+      writeStatements(protocol, [...statements, ...(trailer?.statements ?? [])], main, parsedNames),
     handleRowDescription: ({ fields }: { fields: typeof columns }): void => void (columns = fields),
     handleDataRow({ fields }: { fields: readonly unknown[] }): void {
       if (columns.length > 0) rows.push(Object.fromEntries(columns.map(({ name }, at) => [name, fields[at]])));
     },
-    handleCommandComplete: (): void => void (columns = []),
+    handleCommandComplete({ text }: { text: string }): void {
+      columns = [];
+      commandTags.push(text);
+    },
     handleError(error: Error): void {
-      this.callback(error);
+      hasTrailerFailed = trailer !== undefined && commandTags.length >= statements.length && !isConnectionError(error);
+      if (hasTrailerFailed) this.handleReadyForQuery();
+      else this.callback(error);
     },
     handleReadyForQuery(): void {
       this.callback(undefined, { rows, rowCount: rows.length });
     },
   };
   const result = await connection.query(query, undefined, timeoutMs);
+  if (hasTrailerFailed) return result;
   PARSED_NAMES_BY_CLIENT.set(connection.client, parsedNames);
+  trailer?.onCommitted(commandTags.at(-1) !== 'SELECT 0');
   return result;
 }
 

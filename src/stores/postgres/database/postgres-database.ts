@@ -24,7 +24,7 @@ import {
   setMissingFillfactor,
   MIGRATIONS,
 } from './postgres-migrations.js';
-import { PreparedStatements } from './prepared-statements.js';
+import { PreparedStatements, type TrailingNotification } from './prepared-statements.js';
 import { grantWorkerRights } from './worker-rights.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */
@@ -198,15 +198,30 @@ export class PostgresDatabase implements StoreDatabase {
     return this.#runAlone(doing, text, (connection) => this.preparedStatements.query(connection, text, values));
   }
 
+  /** Like `preparedQuery`, for a write that returns only text columns. */
+  notifyingQuery(
+    doing: string,
+    text: string,
+    values: unknown[],
+    notification: TrailingNotification,
+  ): Promise<PostgresResult> {
+    const prepared = this.preparedStatements;
+    return this.#repeatIfPipelineIsRejected(() =>
+      this.#runAlone(doing, text, (connection, isInTransaction) =>
+        !isInTransaction && prepared.canNotifyAfter(connection, values)
+          ? prepared.transaction(connection, [], { text, values, isPrepared: true, notification })
+          : prepared.query(connection, text, values),
+      ),
+    );
+  }
+
   /** Like `query`, under advisory locks. The statement sees the changes of all earlier lock holders. */
   lockedQuery(doing: string, statement: LockedStatement): Promise<PostgresResult> {
-    const prepared = this.preparedStatements;
-    const run = (): Promise<PostgresResult> =>
-      this.#write(doing, (connection) => runLocked(connection, prepared, this.#options.schema, statement));
-    return run().catch((error: unknown) => {
-      if (!prepared.disablePipelinesIfRejected(toError(error).cause)) throw error;
-      return run();
-    });
+    return this.#repeatIfPipelineIsRejected(() =>
+      this.#write(doing, (connection) =>
+        runLocked(connection, this.preparedStatements, this.#options.schema, statement),
+      ),
+    );
   }
 
   /**
@@ -289,11 +304,24 @@ export class PostgresDatabase implements StoreDatabase {
     }
   }
 
-  #runAlone<T>(doing: string, text: string, act: (connection: PostgresConnection) => Promise<T>): Promise<T> {
+  #repeatIfPipelineIsRejected(run: () => Promise<PostgresResult>): Promise<PostgresResult> {
+    return run().catch((error: unknown) => {
+      if (!this.preparedStatements.disablePipelinesIfRejected(toError(error).cause)) throw error;
+      return run();
+    });
+  }
+
+  #runAlone<T>(
+    doing: string,
+    text: string,
+    act: (connection: PostgresConnection, isInTransaction: boolean) => Promise<T>,
+  ): Promise<T> {
     return this.#withRetries(doing, async (connection) => {
       const needsCheck = this.connections.abandonedWrites.mayBeRunning && !isRead(text);
       if (needsCheck) await this.connections.checkAbandonedWrites(connection);
-      return needsCheck || this.#pinsIsolation ? connection.transaction(() => act(connection)) : act(connection);
+      return needsCheck || this.#pinsIsolation
+        ? connection.transaction(() => act(connection, true))
+        : act(connection, false);
     });
   }
 

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { toError } from '../../../core/base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
-import { canPipeline, runPipeline, type PipelinedStatement } from './pipeline.js';
+import { canPipeline, runPipeline, type PipelinedStatement, type PipelineTrailer } from './pipeline.js';
 import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
 import { sqlState } from './postgres-errors.js';
@@ -21,6 +21,17 @@ type Statement = Omit<PipelinedStatement, 'name'>;
 
 const BEGIN: Statement = { text: 'BEGIN ISOLATION LEVEL READ COMMITTED', values: [] };
 const COMMIT: Statement = { text: 'COMMIT', values: [] };
+/** A slow commit in any database of the server blocks every NOTIFY, and the answer to the write would wait with it. */
+const LIMIT_NOTIFICATION_WAIT: Statement = { text: `SELECT set_config('lock_timeout', '50', true)`, values: [] };
+
+/**
+ * A SELECT that notifies in the round trip of a write, but after its commit, because PostgreSQL serializes the commits
+ * of transactions that notify. It may be left out or fail, and its sender must then notify in a statement of its own.
+ */
+export interface TrailingNotification extends Statement {
+  /** @param wasHeard whether the statement has returned a row */
+  onSent(wasHeard: boolean): void;
+}
 
 export class PreparedStatements {
   readonly #clock: Clock;
@@ -45,6 +56,11 @@ export class PreparedStatements {
 
   canPipeline({ client }: PostgresConnection, values: readonly unknown[]): boolean {
     return this.#acceptsPipelines && canPipeline(client, values);
+  }
+
+  /** RDS Proxy pins a connection that calls `set_config`, so a pooler gets a notification in a statement of its own. */
+  canNotifyAfter(connection: PostgresConnection, values: readonly unknown[]): boolean {
+    return this.#isEnabled && this.canPipeline(connection, values);
   }
 
   /** @param alwaysProbes for a store whose users may have a wrapper that needs SQL text on a direct connection too */
@@ -94,13 +110,14 @@ export class PreparedStatements {
   async transaction(
     connection: PostgresConnection,
     setUp: readonly Statement[],
-    last: Statement & { readonly isPrepared: boolean },
+    last: Statement & { readonly isPrepared: boolean; readonly notification?: TrailingNotification | undefined },
   ): Promise<PostgresResult> {
     if (this.#isEnabled && this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
     const named = (statement: Statement): PipelinedStatement => this.#named(statement);
     const main = last.isPrepared ? named(last) : { ...last, name: '' };
+    const trailer = this.#isEnabled && last.notification !== undefined ? this.#toTrailer(last.notification) : undefined;
     try {
-      return await runPipeline(connection, [named(BEGIN), ...setUp.map(named), main, named(COMMIT)], main);
+      return await runPipeline(connection, [named(BEGIN), ...setUp.map(named), main, named(COMMIT)], main, { trailer });
     } catch (error) {
       await connection.rollback();
       throw error;
@@ -119,7 +136,14 @@ export class PreparedStatements {
     timeoutMs?: number,
   ): Promise<PostgresResult> {
     const main = this.#named(last);
-    return runPipeline(connection, [...setUp.map((statement) => this.#named(statement)), main], main, timeoutMs);
+    return runPipeline(connection, [...setUp.map((statement) => this.#named(statement)), main], main, { timeoutMs });
+  }
+
+  #toTrailer(notification: TrailingNotification): PipelineTrailer {
+    return {
+      statements: [this.#named(LIMIT_NOTIFICATION_WAIT), this.#named(notification)],
+      onCommitted: (hasRows) => notification.onSent(hasRows),
+    };
   }
 
   #named({ text, values }: Statement): PipelinedStatement {

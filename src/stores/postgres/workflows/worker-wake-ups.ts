@@ -7,6 +7,7 @@ import type { WakeUpChannel } from '../../../ports/wake-up-channel.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { MAX_PAYLOAD_BYTES, type ChannelSubscription, type NotificationListener } from './notification-listener.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
+import type { TrailingNotification } from '../database/prepared-statements.js';
 import { UnconfirmedWakeUps } from './unconfirmed-wake-ups.js';
 
 /** By default, the server's lock table has 64 places for each connection. Further types rely on the broker. */
@@ -31,9 +32,16 @@ interface WorkerList {
   nextReadMs: number;
 }
 
+/** A row of `WAKE_SQL`. */
+interface WakeCall {
+  readonly lock: number;
+  readonly worker: number;
+  readonly payload: string;
+}
+
 /** The wake-ups that share a statement. */
 interface Batch {
-  readonly callByPayload: Map<string, object>;
+  readonly callByPayload: Map<string, WakeCall>;
   /** The payloads whose workers still listen. */
   readonly sent: Promise<ReadonlySet<unknown>>;
 }
@@ -44,7 +52,10 @@ export class WorkerWakeUps implements WakeUpChannel {
   readonly #listener: NotificationListener;
   readonly #turn: () => Promise<void>;
   readonly #listByName: Map<string, WorkerList> = new Map();
+  /** Whether each expected start has told its worker. */
+  readonly #expectedStartByPayload: Map<string, { hasToldWorker: boolean }> = new Map();
   #nextBatch: Batch | undefined;
+  #isNotifying = false;
   #lastStatement: Promise<unknown> = Promise.resolve();
   /** Undefined while the store is closed. */
   #unconfirmed: UnconfirmedWakeUps | undefined;
@@ -72,6 +83,33 @@ export class WorkerWakeUps implements WakeUpChannel {
     else await fallBack(false);
   }
 
+  expectStart(key: WorkflowKey): () => void {
+    const payload = payloadOf(key);
+    this.#expectedStartByPayload.set(payload, { hasToldWorker: false });
+    return () => void this.#expectedStartByPayload.delete(payload);
+  }
+
+  /**
+   * Offers an expected start its wake-up.
+   * @param start returns whether it has created the workflow
+   */
+  async runStart(
+    key: WorkflowKey,
+    start: (notification: TrailingNotification | undefined) => Promise<boolean>,
+  ): Promise<boolean> {
+    const expected = this.#expectedStartByPayload.get(payloadOf(key));
+    // A running statement may be blocked, and the next one takes all wake-ups that have piled up.
+    const mayTell = expected !== undefined && !this.#isNotifying && this.#unconfirmed?.hasRoom === true;
+    const call = mayTell ? this.#callFor(key) : undefined;
+    if (expected === undefined || call === undefined) return start(undefined);
+    let wasHeard = false;
+    const values = [JSON.stringify([call])];
+    const isNew = await start({ text: WAKE_SQL, values, onSent: (hasRows) => (wasHeard = hasRows) });
+    // For an existing workflow, the caller may go on to store an event, which needs a wake-up of its own.
+    expected.hasToldWorker = isNew && wasHeard;
+    return isNew;
+  }
+
   receive(names: readonly string[], listener: (key: WorkflowKey) => void): () => void {
     const worker = randomInt(2 ** 31);
     const locks = names.slice(0, MAX_TYPES_PER_WORKER).map((name) => this.#lockOf(name));
@@ -90,16 +128,24 @@ export class WorkerWakeUps implements WakeUpChannel {
     return () => this.#listener.remove(subscription);
   }
 
-  async #tellWorker({ name, id }: WorkflowKey): Promise<boolean> {
-    const { lock, workers } = this.#workersOf(name);
+  #callFor(key: WorkflowKey): WakeCall | undefined {
+    const { lock, workers } = this.#workersOf(key.name);
     // The events of one workflow go to one worker, which may be running it or have it cached.
-    const worker = workers[workers.length > 1 ? hashOf(id) % workers.length : 0];
-    const payload = JSON.stringify([name, id]);
-    if (worker === undefined || Buffer.byteLength(payload) > MAX_PAYLOAD_BYTES) return false;
-    const callByPayload = this.#nextBatch?.callByPayload ?? new Map<string, object>();
+    const worker = workers[workers.length > 1 ? hashOf(key.id) % workers.length : 0];
+    const payload = payloadOf(key);
+    return worker === undefined || Buffer.byteLength(payload) > MAX_PAYLOAD_BYTES
+      ? undefined
+      : { lock, worker, payload };
+  }
+
+  async #tellWorker(key: WorkflowKey): Promise<boolean> {
+    if (this.#expectedStartByPayload.get(payloadOf(key))?.hasToldWorker === true) return true;
+    const call = this.#callFor(key);
+    if (call === undefined) return false;
+    const callByPayload = this.#nextBatch?.callByPayload ?? new Map<string, WakeCall>();
     this.#nextBatch ??= { callByPayload, sent: this.#notifyInTurn(callByPayload) };
-    callByPayload.set(payload, { lock, worker, payload });
-    return (await this.#nextBatch.sent).has(payload);
+    callByPayload.set(call.payload, call);
+    return (await this.#nextBatch.sent).has(call.payload);
   }
 
   /** One statement runs at a time, because a slow commit in any database of the server blocks every NOTIFY. */
@@ -111,7 +157,8 @@ export class WorkerWakeUps implements WakeUpChannel {
     if (!isFree) return new Set();
     const values = [JSON.stringify([...callByPayload.values()])];
     const statement = this.#database.preparedQuery('waking a worker', WAKE_SQL, values).catch(() => undefined);
-    this.#lastStatement = statement;
+    this.#isNotifying = true;
+    this.#lastStatement = statement.then(() => (this.#isNotifying = false));
     const answer = (await endsWithin(clock, statement, MAX_STATEMENT_WAIT_MS)) ? await statement : undefined;
     return new Set(answer?.rows.map((row) => row['payload']));
   }
@@ -137,6 +184,10 @@ export class WorkerWakeUps implements WakeUpChannel {
   #lockOf(name: string): number {
     return hashOf(`pulsework workers of ${this.#schema} ${name}`);
   }
+}
+
+function payloadOf({ name, id }: WorkflowKey): string {
+  return JSON.stringify([name, id]);
 }
 
 /** Fits a PostgreSQL integer, and is not negative. */

@@ -304,7 +304,8 @@ export class WorkflowBatchStatements {
         RETURNING g.*, w.was_released, w.last_event),
       ${parts.map((part) => `${this.#writeClauseSql(part)},`).join(' ')}
       ${insertInOrderSql('added', this.#journalTable, ['workflow', 'entry'], SELECT_ENTRIES_SQL[source])}
-      SELECT key, was_released, CASE WHEN keeps_inbox AND last_event <= handled THEN 0 ELSE last_event END AS last_event
+      SELECT key, was_released::text,
+        CASE WHEN keeps_inbox AND last_event <= handled THEN '0' ELSE last_event::text END AS last_event
       FROM written`;
   }
 

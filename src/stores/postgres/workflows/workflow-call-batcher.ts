@@ -110,12 +110,17 @@ export class WorkflowCallBatcher {
     }
     const text = this.#statements.sqlFor(operation, calls, locked, source);
     const lockNames = calls.filter(({ locksKey }) => locksKey === true).map(({ key }) => key);
-    if (lockNames.length === 0) return (await this.#database.preparedQuery(doing, text, values)).rows;
+    const notification = calls.length === 1 ? calls[0]?.notification : undefined;
+    if (lockNames.length === 0) {
+      const { rows } = await (notification === undefined
+        ? this.#database.preparedQuery(doing, text, values)
+        : this.#database.notifyingQuery(doing, text, values, notification));
+      return rows;
+    }
     const lockTimeoutMs = locked === 'skip' ? GROUP_LOCK_TIMEOUT_MS : undefined;
     const settings = source === 'lz4Parameter' ? ['default_toast_compression = lz4'] : [];
-    return (
-      await this.#database.lockedQuery(doing, { text, values, lockNames, lockTimeoutMs, settings, isPrepared: true })
-    ).rows;
+    const statement = { text, values, lockNames, lockTimeoutMs, settings, isPrepared: true, notification };
+    return (await this.#database.lockedQuery(doing, statement)).rows;
   }
 
   async #findLz4(doing: string): Promise<boolean> {

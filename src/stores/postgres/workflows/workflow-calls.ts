@@ -13,6 +13,7 @@ import type {
 } from '../../../ports/workflow-store.js';
 import { MAX_GROUPED_CALL_JSON_LENGTH, type GroupedCall } from '../database/call-batcher.js';
 import { toIndexableKey } from '../database/indexable-key.js';
+import type { TrailingNotification } from '../database/prepared-statements.js';
 import {
   toAttributeIndexKey,
   toJsonOrNull,
@@ -32,6 +33,8 @@ export interface WorkflowCall extends GroupedCall {
   readonly locksKey?: boolean;
   /** If its group has no answer after this time, the call runs alone. It must be safe to repeat. */
   readonly maxGroupWaitMs?: number;
+  /** Used only if the call runs alone. The calls of a group share a later statement for their notifications. */
+  readonly notification?: TrailingNotification | undefined;
   readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
 }
 

@@ -1,6 +1,6 @@
 // Tells waiting callers in other processes about workflows, with LISTEN and NOTIFY. Polling covers every lost report.
 //
-// PostgreSQL serializes the commits of transactions that notify, so a notification follows the write in a statement of
+// PostgreSQL serializes the commits of transactions that notify, so a notification follows the write in a transaction of
 // its own, which flushes nothing. Listeners share an advisory lock, from which a sender learns whether anybody waits.
 import { createHash } from 'node:crypto';
 import { seconds } from '../../../core/base/options.js';
@@ -9,7 +9,11 @@ import type { ChangeChannel } from '../../../ports/workflow-changes.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { MAX_PAYLOAD_BYTES, type ChannelSubscription, type NotificationListener } from './notification-listener.js';
 import { HEARTBEAT_INTERVAL_MS } from '../database/postgres-connection.js';
+import type { PostgresRow } from '../database/postgres-client.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
+import { quoteIdentifier } from '../database/postgres-migrations.js';
+import type { TrailingNotification } from '../database/prepared-statements.js';
+import { toWorkflowIndexKey } from './workflow-rows.js';
 
 const MAX_UNSENT_PAYLOADS = 100;
 /** A sender that finds no listener sends nothing for this long. */
@@ -29,6 +33,7 @@ export class WorkflowNotifications implements ChangeChannel {
   readonly #listener: NotificationListener;
   readonly #subscription: ChannelSubscription;
   readonly #lock: string;
+  readonly #notifyIfEndedSql: string;
   readonly #upkeep: PollingLoop;
   readonly #unsent: { readonly reports: string[]; bytes: number }[] = [];
   #isSending = false;
@@ -42,6 +47,9 @@ export class WorkflowNotifications implements ChangeChannel {
     this.#onReport = onReport;
     this.#listener = listener;
     this.#lock = String(hash.readBigInt64BE());
+    // A write that has lost its lease ends nothing.
+    this.#notifyIfEndedSql = `${NOTIFY_SQL}
+      AND (SELECT ended_ms FROM ${quoteIdentifier(schema)}.workflow WHERE key = $4) IS NOT NULL`;
     this.#subscription = {
       channel: `pulsework_${hash.toString('hex', 0, 16)}`,
       lockSql: `SELECT pg_advisory_lock_shared('${this.#lock}'::bigint)`,
@@ -72,11 +80,35 @@ export class WorkflowNotifications implements ChangeChannel {
     this.#listener.add(this.#subscription);
   }
 
-  send({ name, id }: WorkflowKey, ended: boolean): void {
-    if (this.#database.clock.elapsedMs() < this.#silentUntilMs || this.#unsent.length >= MAX_UNSENT_PAYLOADS) return;
-    const report = JSON.stringify([name, id, ended] satisfies Report);
+  /**
+   * Reports the end of a workflow, if possible in the round trip of its write.
+   * @param write returns no row if it has changed nothing
+   */
+  async runEnd(
+    key: WorkflowKey,
+    write: (notification: TrailingNotification | undefined) => Promise<readonly PostgresRow[]>,
+  ): Promise<readonly PostgresRow[]> {
+    let wasHeard: boolean | undefined;
+    // A running statement may be blocked, and the next one takes all reports that have piled up.
+    const report = this.#isSending ? undefined : this.#toSendableReport(key, true);
+    const rows = await write(
+      report === undefined
+        ? undefined
+        : {
+            text: this.#notifyIfEndedSql,
+            values: [this.#subscription.channel, [`[${report}]`], this.#lock, toWorkflowIndexKey(key)],
+            onSent: (hasRows) => (wasHeard = hasRows),
+          },
+    );
+    if (rows.length > 0 && wasHeard === undefined) this.send(key, true);
+    if (rows.length > 0 && wasHeard === false) this.#fallSilent();
+    return rows;
+  }
+
+  send(key: WorkflowKey, ended: boolean): void {
+    const report = this.#toSendableReport(key, ended);
+    if (report === undefined || this.#unsent.length >= MAX_UNSENT_PAYLOADS) return;
     const bytes = Buffer.byteLength(report) + 1;
-    if (bytes > MAX_PAYLOAD_BYTES) return;
     let last = this.#unsent.at(-1);
     if (last === undefined || last.bytes + bytes > MAX_PAYLOAD_BYTES) {
       this.#unsent.push((last = { reports: [], bytes: 0 }));
@@ -84,6 +116,16 @@ export class WorkflowNotifications implements ChangeChannel {
     last.reports.push(report);
     last.bytes += bytes;
     if (!this.#isSending) void this.#sendAll();
+  }
+
+  #toSendableReport({ name, id }: WorkflowKey, ended: boolean): string | undefined {
+    if (this.#database.clock.elapsedMs() < this.#silentUntilMs) return undefined;
+    const report = JSON.stringify([name, id, ended] satisfies Report);
+    return Buffer.byteLength(report) < MAX_PAYLOAD_BYTES ? report : undefined;
+  }
+
+  #fallSilent(): void {
+    this.#silentUntilMs = this.#database.clock.elapsedMs() + SILENCE_MS;
   }
 
   async #sendAll(): Promise<void> {
@@ -97,9 +139,7 @@ export class WorkflowNotifications implements ChangeChannel {
         this.#lock,
       ];
       const sent = await this.#database.preparedQuery('notifying callers', NOTIFY_SQL, values).catch(() => undefined);
-      if (sent === undefined || sent.rows.length === 0) {
-        this.#silentUntilMs = this.#database.clock.elapsedMs() + SILENCE_MS;
-      }
+      if (sent === undefined || sent.rows.length === 0) this.#fallSilent();
     }
     this.#isSending = false;
   }

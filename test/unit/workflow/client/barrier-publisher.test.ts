@@ -24,6 +24,7 @@ function publisherWith(answer: () => Promise<PublishFailure | undefined>) {
   };
   const channel: WakeUpChannel = {
     send: async (_key, _ms, fallback) => void fallbacks.push(fallback),
+    expectStart: () => () => undefined,
     receive: () => () => undefined,
   };
   const publisher = new BarrierPublisher(context, 'me', channel);
