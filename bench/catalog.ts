@@ -37,6 +37,7 @@ import { startBenchmark } from './worker/start-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { cancelAllBenchmark } from './workflow/cancel-all-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
+import { longHistoryBenchmark } from './workflow/long-history-benchmark.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
 import { streamBenchmark } from './workflow/stream-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
@@ -81,6 +82,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   workflowSleepersBenchmark,
   streamBenchmark,
   cancelAllBenchmark,
+  longHistoryBenchmark,
   rehearseBenchmark,
   ...scaleBenchmarks,
   startupBenchmark,

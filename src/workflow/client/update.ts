@@ -22,12 +22,11 @@ import { idReuseOf } from '../intake/id-reuse.js';
 import { requestsForNextRun, restartIfSignalsUnread } from '../intake/next-run.js';
 import { releasedEventId, storedEventId } from '../records/event-ids.js';
 import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
-import { updateAnswersIn, createUpdateEvent } from '../records/update-events.js';
+import { updateAnswersIn, createUpdateEvent, mayHoldUpdateAnswers } from '../records/update-events.js';
 import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import type { EventSender } from './event-sender.js';
 import { watchForNextChange } from './next-change.js';
-import { readWorkflow } from './rerun.js';
 
 export interface UpdateOptions {
   /** Deduplicates the update. A call that reuses the id returns the first answer. @default a new id for each call */
@@ -67,7 +66,7 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
   assertValidOptions('update', UPDATE_OPTIONS, options);
   assertTimeUnits('update', { timeoutMs: options.timeoutMs }, host.clock);
   const what = `update ${JSON.stringify(name)}`;
-  const call = { ...given, what, startedMs: host.clock.elapsedMs() };
+  const call = { ...given, what, startedMs: host.clock.elapsedMs(), read: () => readAnswers(host, key) };
   const snapshot = await readTargetRun(host, call, sender.address ?? {});
   const schemas = schemasOf(host, call, snapshot.record.version);
   const input = await validateValue(schemas.input, call.input);
@@ -95,6 +94,15 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
   throw new WorkflowError('WORKFLOW_STEP_FAILED', message, { workflow: key, step: name });
 }
 
+/** The rest of the journal matters only if a start may be waiting, because the update may then be for the next run. */
+async function readAnswers({ records }: ClientHost, key: WorkflowKey): Promise<WorkflowSnapshot | undefined> {
+  const snapshot = await records.quiet.runs.read(key, { selectsEntry: mayHoldUpdateAnswers });
+  if (snapshot === undefined || (snapshot.omittedEntryCount ?? 0) === 0) return snapshot;
+  const mayHaveStart =
+    hasEnded(snapshot.record.status) || snapshot.inbox.some((event) => 'start' in decodeEvent(event));
+  return mayHaveStart ? records.quiet.runs.read(key) : snapshot;
+}
+
 function schemasOf(host: ClientHost, { key, name }: UpdateCall, version: number): UpdateSchemas {
   const updates = declarationFor(host, key.name, version)?.options.updates ?? {};
   const schemas = Object.hasOwn(updates, name) ? updates[name] : undefined;
@@ -114,7 +122,8 @@ async function readTargetRun(host: ClientHost, call: TimedCall, address: RunAddr
   const isTarget = (snapshot: WorkflowSnapshot): boolean =>
     !isForNextRun(snapshot, policyOf(snapshot), address) ||
     (options.updateId !== undefined && storedAnswerOf(snapshot, call.name, options.updateId) !== undefined);
-  const first = await readWorkflow(host, key);
+  const first = await readAnswers(host, key);
+  if (first === undefined) throw workflowNotFoundError(key);
   if (isTarget(first)) return first;
   const remedy = 'it was not sent, because the cancelled run must end before the new run begins; repeat the call';
   return pollWorkflow(host, call, remedy, (snapshot) => {

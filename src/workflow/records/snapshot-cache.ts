@@ -30,6 +30,16 @@ const AFTER_EVERY_ROW = Number.MAX_SAFE_INTEGER;
 
 export type SnapshotReader = Pick<WorkflowStore, 'acquire' | 'read' | 'inbox'>;
 
+export interface SelectiveLimits extends ReadLimits {
+  /** Saves the parsing of the cached entries whose stored JSON fails this test. The first and the last entry stay. */
+  readonly selectsEntry?: ((json: string) => boolean) | undefined;
+}
+
+export interface SelectedSnapshot extends WorkflowSnapshot {
+  /** The number of entries that `selectsEntry` has left out. */
+  readonly omittedEntryCount?: number | undefined;
+}
+
 /** An entry or event. Entries before the last row of a read have the `seq` 0, because no later read begins there. */
 interface Item {
   readonly seq: number;
@@ -78,9 +88,12 @@ export class SnapshotCache implements SnapshotReader {
     return { ...acquired, inbox, ...(omittedInboxBytes !== undefined && { omittedInboxBytes }) };
   }
 
-  async read(key: WorkflowKey, limits?: ReadLimits): Promise<WorkflowSnapshot | undefined> {
-    if (limits?.matching !== undefined) return this.#store.read(key, limits);
-    if (this.#cachedParts(key) !== undefined) return this.#readNew(key, limits ?? {});
+  async read(
+    key: WorkflowKey,
+    { selectsEntry, ...limits }: SelectiveLimits = {},
+  ): Promise<SelectedSnapshot | undefined> {
+    if (limits.matching !== undefined) return this.#store.read(key, limits);
+    if (this.#cachedParts(key) !== undefined) return this.#readNew(key, limits, selectsEntry);
     return this.#noteLongParts(key, await this.#store.read(key, { ...limits, ...this.#inboxLimitOf(key) }));
   }
 
@@ -118,7 +131,11 @@ export class SnapshotCache implements SnapshotReader {
   }
 
   /** @param limits undefined if the caller needs no journal */
-  async #readNew(key: WorkflowKey, limits: ReadLimits | undefined): Promise<WorkflowSnapshot | undefined> {
+  async #readNew(
+    key: WorkflowKey,
+    limits: ReadLimits | undefined,
+    selectsEntry?: SelectiveLimits['selectsEntry'],
+  ): Promise<SelectedSnapshot | undefined> {
     const text = workflowKeyString(key);
     let journal = this.#journals.get(text) ?? EMPTY;
     let inbox = this.#inboxes.get(text) ?? EMPTY;
@@ -140,7 +157,7 @@ export class SnapshotCache implements SnapshotReader {
       if (entries !== undefined && events !== undefined) {
         if (hasJournal) this.#keepJournal(text, entries, read, positions);
         this.#keepInbox(text, events, read);
-        return { ...read, journal: prepend(entries, read.journal), inbox: prepend(events, read.inbox) };
+        return { ...read, ...prependEntries(entries, read.journal, selectsEntry), inbox: prepend(events, read.inbox) };
       }
       if (entries === undefined) journal = EMPTY;
       if (events === undefined) inbox = EMPTY;
@@ -213,6 +230,16 @@ function eventsBefore(
   }
   const newest = unconsumed.pop();
   return newest?.json === JSON.stringify(read.inbox[0]) ? unconsumed : undefined;
+}
+
+function prependEntries(
+  cached: readonly Item[],
+  read: WorkflowSnapshot['journal'],
+  selectsEntry: SelectiveLimits['selectsEntry'],
+): Pick<SelectedSnapshot, 'journal' | 'omittedEntryCount'> {
+  if (selectsEntry === undefined) return { journal: prepend(cached, read) };
+  const selected = cached.filter(({ json }, index) => index === 0 || selectsEntry(json));
+  return { journal: prepend(selected, read), omittedEntryCount: cached.length - selected.length };
 }
 
 function prepend<T>(cached: readonly Item[], read: readonly T[]): readonly T[] {

@@ -68,6 +68,15 @@ export function createAnswerCarryOverEvent(
   return { kind: 'signal', name: ENGINE_SIGNAL_NAMES.answers, eventId: `answers-${run}`, payload: { run, answers } };
 }
 
+/** Whether `updateAnswersIn` may find something in a stored entry. A codec hides the note of a command. */
+export function mayHoldUpdateAnswers(json: string): boolean {
+  return (
+    json.includes('"answers"') ||
+    json.includes(UPDATE_SIGNAL_PREFIX) ||
+    (json.includes('"encoded"') && json.includes('"command"'))
+  );
+}
+
 /** The result of a callback stands for the answer to the update that brought it. */
 export function updateAnswersIn(entry: JournalEntry): readonly UpdateAnswer[] {
   if (entry.kind === 'completed' && entry.eventId?.startsWith(UPDATE_SIGNAL_PREFIX) === true) {
