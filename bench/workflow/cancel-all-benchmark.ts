@@ -16,6 +16,7 @@ import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
 import { requiredVariable } from '../wire/wire-broker.js';
+import { untilWaitingFor } from './waiting-workflow.js';
 import { inPlace, preparePostgres } from './workflow-places.js';
 
 const RUNS = Number(process.env['PULSEWORK_BENCH_CANCELLED'] ?? 1_000);
@@ -79,8 +80,7 @@ async function startOrders(store: WorkflowStore): Promise<void> {
   const workflows = await Workflows.start({ runtime, store, definitions: [order] });
   const start = (_: unknown, cents: number) => workflows.start(order, { id: `order-${cents}`, input: { cents } });
   for (const handle of await Promise.all(Array.from({ length: RUNS }, start))) {
-    let isWaiting = false;
-    while (!isWaiting) isWaiting = (await handle.describe())?.waits[0]?.name === 'paid';
+    await untilWaitingFor(handle, 'paid');
   }
   await runtime.drain();
 }

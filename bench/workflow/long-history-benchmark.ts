@@ -6,9 +6,13 @@ import { WorkflowClient, Workflows, defineWorkflow, type WorkflowStore } from '.
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
+import { untilWaitingFor } from './waiting-workflow.js';
 import { inPlace, preparePostgres } from './workflow-places.js';
 
-const WARM_UP_CALLS = 20;
+/** Another workflow receives these calls first, so that V8 has compiled the same code in both variants. */
+const WARM_UP = { id: 'warm-up', steps: 300, calls: 150 };
+/** The first calls for a workflow fill the caches. */
+const UNTIMED_CALLS = 5;
 const CALLS = 40;
 const STEPS_AT_ONCE = 3;
 const BASELINE = 'after 3 steps';
@@ -53,23 +57,27 @@ async function measure(store: WorkflowStore, steps: number): Promise<Measurement
   try {
     await Workflows.start({ runtime: worker, store, definitions: [importRows] });
     const client = await WorkflowClient.connect({ runtime: caller, store, contracts: [importRows] });
-    const handle = await client.start(importRows, { id: 'march', input: steps });
-    let isWaiting = false;
-    while (!isWaiting) isWaiting = (await handle.describe())?.waits[0]?.name === 'end';
-    return {
-      'cpu-ns/query': await cpuNsPerCall(() => client.query('import', 'march', 'progress')),
-      'cpu-ns/update': await cpuNsPerCall((count) => handle.update('skip', `DE${count}`)),
-    };
+    await measureCalls(client, WARM_UP);
+    return await measureCalls(client, { id: 'march', steps, calls: CALLS });
   } finally {
     await Promise.all([worker.drain(), caller.drain()]);
   }
 }
 
-async function cpuNsPerCall(call: (count: number) => Promise<unknown>): Promise<number> {
+async function measureCalls(client: WorkflowClient, { id, steps, calls }: typeof WARM_UP): Promise<Measurement> {
+  const handle = await client.start(importRows, { id, input: steps });
+  await untilWaitingFor(handle, 'end');
+  return {
+    'cpu-ns/query': await cpuNsPerCall(calls, () => client.query('import', id, 'progress')),
+    'cpu-ns/update': await cpuNsPerCall(calls, (count) => handle.update('skip', `DE${count}`)),
+  };
+}
+
+async function cpuNsPerCall(calls: number, call: (count: number) => Promise<unknown>): Promise<number> {
   const stopwatch = new Stopwatch();
-  for (let count = 0; count < WARM_UP_CALLS + CALLS; count++) {
-    if (count === WARM_UP_CALLS) stopwatch.restart();
+  for (let count = 0; count < UNTIMED_CALLS + calls; count++) {
+    if (count === UNTIMED_CALLS) stopwatch.restart();
     await call(count);
   }
-  return stopwatch.perMessage(CALLS)['cpu-ns/message'] ?? NaN;
+  return stopwatch.perMessage(calls)['cpu-ns/message'] ?? NaN;
 }

@@ -6,6 +6,7 @@ import { sleep } from '../../src/core/base/waits.js';
 import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
 import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import type { ReadLimits } from '../../src/ports/workflow-store.js';
 import { ids, running, startFleet } from '../stories/support/story.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { storeWith } from '../support/workflow/store-with.js';
@@ -13,6 +14,11 @@ import { storeWith } from '../support/workflow/store-with.js';
 const job = define('job', (flow, input) =>
   input === 'fails' ? flow.step('ship', () => poison('closed')) : flow.signal('go'),
 );
+
+/** Such a read loads no large inbox. */
+function isBounded({ matching, maxInboxBytes = Infinity }: ReadLimits = {}): boolean {
+  return matching !== undefined || maxInboxBytes < 300_000;
+}
 
 /** The type is paused, so each request stays in its inbox. `onCall` runs before each store call for a job. */
 async function startJobs(count: number, input: unknown = null) {
@@ -22,8 +28,7 @@ async function startJobs(count: number, input: unknown = null) {
     key.name === 'job' && hooks.onCall(method, key.id);
   const workflowStore = storeWith(inner, {
     get: (key) => before('get', key).then(() => inner.get(key)),
-    read: (key, limits) =>
-      before(limits?.maxJournalBytes === 0 ? 'measure' : 'read', key).then(() => inner.read(key, limits)),
+    read: (key, limits) => before(isBounded(limits) ? 'bounded read' : 'read', key).then(() => inner.read(key, limits)),
     inbox: (key, afterSeq) => before('inbox', key).then(() => inner.inbox(key, afterSeq)),
     append: (key, event, times) => before('append', key).then(() => inner.append(key, event, times)),
   });
@@ -106,7 +111,7 @@ it('loads one large workflow at a time', async () => {
   await fleet.advanceBy(seconds(10));
   const loads = { running: 0, most: 0 };
   hooks.onCall = async (method, id) => {
-    if (method === 'measure' || !large.includes(id)) return;
+    if (method === 'bounded read' || !large.includes(id)) return;
     loads.running += 1;
     loads.most = Math.max(loads.most, loads.running);
     await sleep(fleet.clock, 1);

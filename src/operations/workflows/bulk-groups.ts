@@ -1,12 +1,11 @@
 // Works on the workflows of a bulk command in groups, so that their store calls share round trips and commits.
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { MAX_GROUPED_READ_BYTES } from '../../workflow/records/runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 /** The PostgreSQL store puts this many calls in one statement. */
 export const GROUP_SIZE = 32;
-/** A workflow with more history and unread events is handled alone, because a group of them could fill the heap. */
-const MAX_GROUPED_BYTES = 256 * 1_024;
 
 type Act<Workflow, Result> = (workflow: Workflow) => Promise<Result>;
 
@@ -28,18 +27,10 @@ export async function* mapInGroups<Workflow extends WorkflowKey, Result>(
   }
 }
 
-/** Like `mapInGroups`, for reads that need not stop early. */
-export async function readInGroups<Workflow extends WorkflowKey, Result>(
-  operations: WorkflowOperations,
-  workflows: Iterable<Workflow>,
-  read: Act<Workflow, Result>,
-): Promise<Result[]> {
-  const all: Result[] = [];
-  for await (const results of mapInGroups(operations, workflows, read)) all.push(...results);
-  return all;
-}
-
-async function* groupsOf<Item>(items: Iterable<Item> | AsyncIterable<Item>, size: number): AsyncGenerator<Item[]> {
+export async function* groupsOf<Item>(
+  items: Iterable<Item> | AsyncIterable<Item>,
+  size: number = GROUP_SIZE,
+): AsyncGenerator<Item[]> {
   const group: Item[] = [];
   for await (const item of items) {
     group.push(item);
@@ -48,7 +39,7 @@ async function* groupsOf<Item>(items: Iterable<Item> | AsyncIterable<Item>, size
   if (group.length > 0) yield group;
 }
 
-/** After a failure, the remaining large workflows get no call and have no outcome. */
+/** Large workflows take turns, because a group of them could fill the heap. After a failure, those get no call. */
 async function settleGroup<Workflow extends WorkflowKey, Result>(
   operations: WorkflowOperations,
   group: readonly Workflow[],
@@ -59,10 +50,12 @@ async function settleGroup<Workflow extends WorkflowKey, Result>(
   const sizes = await Promise.all(group.map((each) => operations.measure(each).catch(ignoreDamagedOrUnreadable)));
   const members = group.map((workflow, index) => ({
     workflow,
-    isSmall: (sizes[index] ?? Infinity) <= MAX_GROUPED_BYTES,
+    isSmall: (sizes[index] ?? Infinity) <= MAX_GROUPED_READ_BYTES,
   }));
   const calls = members.map(({ workflow, isSmall }) => (isSmall ? act(workflow) : undefined));
-  let hasFailed = (await Promise.allSettled(calls)).some(({ status }) => status === 'rejected');
+  let hasFailed = (await Promise.allSettled(calls.filter((call) => call !== undefined))).some(
+    ({ status }) => status === 'rejected',
+  );
   const outcomes: PromiseSettledResult<Result>[] = [];
   for (const [index, { workflow, isSmall }] of members.entries()) {
     if (hasFailed && !isSmall) continue;

@@ -270,8 +270,9 @@ async function toCandidate(
     action === 'retry-now'
       ? await describeWaitingRetry(operations, record).catch((cause: unknown) => void skipReasonOf(record, cause))
       : error?.message;
-  if (action === 'retry-now' && (detail === undefined || (await hasUnreadRequest(operations, action, record))))
+  if (action === 'retry-now' && (detail === undefined || (await hasUnreadRequest(operations, action, record)))) {
     return undefined;
+  }
   const candidate = { name, id, status, createdMs, detail: redactDetail(operations, name, detail) };
   if (force === true) return { ...candidate, force };
   if (action === 'resume' && isBlockedForCrashes(record)) return { ...candidate, crashesWorkers: true };

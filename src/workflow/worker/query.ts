@@ -20,7 +20,11 @@ import { applyEventsToNextRun, applyPendingEvents, replaySnapshot, type DryRunDe
 import { hashOfRun, repeatAnswer, type QueryAnswer, type QueryCache } from './query-cache.js';
 
 export type QueryDependencies = HandoverDependencies &
-  DryRunDependencies & { readonly records: WorkflowRecords; readonly queryCache: QueryCache };
+  DryRunDependencies & {
+    readonly records: WorkflowRecords;
+    /** A command that answers one query has none. */
+    readonly queryCache?: QueryCache | undefined;
+  };
 
 type StoredQueryCall = QueryCall & Pick<QueryRequest, 'isDeclared'>;
 
@@ -54,7 +58,7 @@ async function answerFromCache(
   call: QueryCall,
   records: WorkflowRecords,
 ): Promise<QueryAnswer | undefined> {
-  const cached = queryCache.get(call, clock.now());
+  const cached = queryCache?.get(call, clock.now());
   if (cached === undefined) return undefined;
   const snapshot = await records.runs.read(call.key, { selectsEntry: () => false });
   if (snapshot === undefined || hashOfRun(snapshot) !== cached.runHash) return undefined;
@@ -68,7 +72,7 @@ async function answerByReplay(
   records: WorkflowRecords,
 ): Promise<QueryAnswer> {
   const { key, name } = call;
-  machine.queryCache.delete(call);
+  machine.queryCache?.delete(call);
   const snapshot = await records.runs.read(key);
   const about = { workflow: key };
   if (snapshot === undefined) throw workflowNotFoundError(key);
@@ -90,8 +94,9 @@ async function answerByReplay(
   }
   const { value, isImmediate } = await callHandler(() => answer(input), call, machine);
   // A handler that awaits something may keep it in the workflow's state, and a later query must ask for it again.
-  if (isImmediate)
-    machine.queryCache.put(call, snapshot, { execution, value }, { nowMs: machine.clock.now(), stableUntilMs });
+  if (isImmediate) {
+    machine.queryCache?.put(call, snapshot, { execution, value }, { nowMs: machine.clock.now(), stableUntilMs });
+  }
   return { execution, value };
 }
 

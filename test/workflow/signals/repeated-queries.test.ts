@@ -25,7 +25,8 @@ async function startLongRun(
   });
   const worker = await oneWorker([job]);
   await worker.start('job', 'a', 'first');
-  const ask = (name: string, input?: unknown) => worker.workflows.query('job', 'a', name, input);
+  const ask = (name: string, input?: unknown) =>
+    worker.fleet.during(worker.workflows.query('job', 'a', name, input), 10);
   const askTimes = async (count: number, name: string): Promise<unknown[]> => {
     const answers: unknown[] = [];
     while (answers.length < count) answers.push(await ask(name));
@@ -69,7 +70,6 @@ it('a query that changes state affects no later answer', async () => {
   const { ask, askTimes } = await startLongRun((flow) => {
     const items = [2, 3, 1];
     flow.query('items', () => items);
-    // oxlint-disable-next-line unicorn/no-array-reverse -- The mistake is the subject of the test.
     flow.query('reversed', () => items.reverse());
     flow.query('take', (count?: unknown) => items.splice(0, Number(count)));
     flow.query('only once', () => (items.pop() === 1 ? 'ok' : JSON.parse('{')));

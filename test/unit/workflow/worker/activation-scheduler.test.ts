@@ -21,7 +21,7 @@ describe('a direct wake-up', () => {
       concurrency: 10,
       scanIntervalMs: 1_000,
       onScanForDueWorkflows: ignore,
-      wakeUpChannel: { receive, send: async () => undefined },
+      wakeUpChannel: { receive, expectStart: () => ignore, send: async () => undefined },
       workflowNames: [KEY.name],
       passOn,
       createControllerTask: () => task,
