@@ -2,7 +2,6 @@
 //
 // A handler may change the state that it reads, as `items.reverse()` does, or read the time. So a replay serves only the
 // query and input for which it was made, and only while its handler repeats the first answer.
-import { createHash } from 'node:crypto';
 import type { LRUCache } from 'lru-cache';
 import { sizedCache } from '../../core/base/bounded.js';
 import { minutes } from '../../core/base/options.js';
@@ -23,7 +22,7 @@ export interface QueryAnswer {
 
 export interface CachedQuery {
   readonly execution: Execution;
-  readonly runHash: string;
+  readonly runFingerprint: string;
   readonly answerJson: string;
   readonly expiresMs: number;
 }
@@ -37,7 +36,7 @@ export class QueryCache {
     this.#minJournalEntries = minJournalEntries;
   }
 
-  /** The entry applies only if the stored run still has its `runHash`. */
+  /** The entry applies only if the stored run still has its `runFingerprint`. */
   get(call: QueryCall, nowMs: number): CachedQuery | undefined {
     const cached = this.#entries.get(cacheKeyOf(call));
     return cached !== undefined && nowMs < cached.expiresMs ? cached : undefined;
@@ -53,8 +52,14 @@ export class QueryCache {
     const expiresMs = Math.min(times.stableUntilMs, times.nowMs + MAX_AGE_MS);
     if (expiresMs <= times.nowMs || isCheapToReplay(execution, this.#minJournalEntries)) return;
     const key = cacheKeyOf(call);
-    const cached = { execution, runHash: hashOfRun(snapshot), answerJson: JSON.stringify({ value }), expiresMs };
-    this.#entries.set(key, cached, { size: execution.bytes + key.length + cached.answerJson.length });
+    const cached = {
+      execution,
+      runFingerprint: fingerprintOfRun(snapshot),
+      answerJson: JSON.stringify({ value }),
+      expiresMs,
+    };
+    const size = execution.bytes + key.length + cached.runFingerprint.length + cached.answerJson.length;
+    this.#entries.set(key, cached, { size });
   }
 
   delete(call: QueryCall): void {
@@ -63,9 +68,8 @@ export class QueryCache {
 }
 
 /** A journal only grows, so its length and its last entry stand for it. */
-export function hashOfRun({ record, journal, inbox, omittedEntryCount = 0 }: SelectedSnapshot): string {
-  const parts = [record, omittedEntryCount + journal.length, journal.at(-1), inbox];
-  return createHash('sha256').update(JSON.stringify(parts)).digest('base64');
+export function fingerprintOfRun({ record, journal, inbox, omittedEntryCount = 0 }: SelectedSnapshot): string {
+  return JSON.stringify([record, omittedEntryCount + journal.length, journal.at(-1), inbox]);
 }
 
 /** @returns undefined unless the handler gives its first answer again */

@@ -17,7 +17,7 @@ import { findMissingForReplay, type HandoverDependencies } from '../releases/han
 import type { Execution } from '../replay/execution.js';
 import { nextDeadlineMs } from './commands/workflow-timeout.js';
 import { applyEventsToNextRun, applyPendingEvents, replaySnapshot, type DryRunDependencies } from './dry-replay.js';
-import { hashOfRun, repeatAnswer, type QueryAnswer, type QueryCache } from './query-cache.js';
+import { fingerprintOfRun, repeatAnswer, type QueryAnswer, type QueryCache } from './query-cache.js';
 
 export type QueryDependencies = HandoverDependencies &
   DryRunDependencies & {
@@ -61,7 +61,7 @@ async function answerFromCache(
   const cached = queryCache?.get(call, clock.now());
   if (cached === undefined) return undefined;
   const snapshot = await records.runs.read(call.key, { selectsEntry: () => false });
-  if (snapshot === undefined || hashOfRun(snapshot) !== cached.runHash) return undefined;
+  if (snapshot === undefined || fingerprintOfRun(snapshot) !== cached.runFingerprint) return undefined;
   const input = await parseQueryInput(cached.execution.workflow, call);
   return clock.now() < cached.expiresMs ? repeatAnswer(cached, call.name, input) : undefined;
 }
