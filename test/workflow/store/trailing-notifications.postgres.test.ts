@@ -130,7 +130,9 @@ test('a write that has lost its lease reports no end, and does not silence the n
   const lost = await lease('a');
   await lease('a', 5_000);
 
-  await expect(store.write(keyOf('a'), createWorkflowWrite(lost, END))).rejects.toThrow('lease');
+  await expect(store.write(keyOf('a'), createWorkflowWrite(lost, END))).rejects.toMatchObject({
+    code: 'WORKFLOW_LEASE_LOST',
+  });
   await store.write(keyOf('b'), createWorkflowWrite(await lease('b'), END));
 
   await eventually(() => ended).toEqual(['b']);

@@ -243,6 +243,7 @@ test('clients of both releases wake the workers through an upgrade and a rollbac
   const release = await releasedPackage(LAST_RELEASE);
   const expectWakeUps = async (worker: string): Promise<void> => {
     await eventually(fleet.listeners).toBe(1);
+    expect(await (await fleet.client()).run(1)).toEqual([worker]);
     expect(await (await fleet.client()).run(5)).toEqual([worker]);
     expect(await (await fleet.client({ release })).run(5)).toEqual([worker]);
   };
