@@ -53,29 +53,28 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForwar
           {
             header: 'Step',
             cell: (step) => (
-              <>
-                {nameStuckStep(step)}
-                <div class="muted">
+              <div class="stack">
+                <strong>{nameStuckStep(step)}</strong>
+                {step.idempotencyKey !== undefined && (
+                  <div>
+                    Idempotency key: <span class="mono">{step.idempotencyKey}</span>
+                  </div>
+                )}
+                <div>
                   {QUESTION_BY_KIND[step.kind]}
                   {step.kind === 'unknown-effect' && canGoForward && ' Retry goes forward with the same key instead.'}
                 </div>
-              </>
-            ),
-          },
-          { header: 'Idempotency key', cell: ({ idempotencyKey }) => <span class="mono">{idempotencyKey}</span> },
-          {
-            header: 'Answer',
-            cell: (step) => (
-              <div class="row">
-                {step.marks.map((mark) => (
-                  <MarkAction
-                    key={mark}
-                    label={`Mark as ${mark}`}
-                    mark={mark}
-                    searches={searches}
-                    stepNumber={step.stepNumber}
-                  />
-                ))}
+                <div class="row">
+                  {step.marks.map((mark) => (
+                    <MarkAction
+                      key={mark}
+                      label={`Mark as ${mark}`}
+                      mark={mark}
+                      searches={searches}
+                      stepNumber={step.stepNumber}
+                    />
+                  ))}
+                </div>
               </div>
             ),
           },
