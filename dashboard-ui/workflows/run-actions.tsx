@@ -10,7 +10,7 @@ import { usePoll } from '../frame/use-poll.js';
 import { Value } from '../frame/value.js';
 import { CancelWarning } from './cancel-warning.js';
 import { ForkAction } from './fork-action.js';
-import { PauseAction } from './repair-controls.js';
+import { PauseAction } from './pause-actions.js';
 import { ResumeAction } from './resume-action.js';
 import { RetryAction } from './retry-dialog.js';
 import { PauseDelay } from './run-state.js';

@@ -15,7 +15,7 @@ import { WorkflowLink } from './labels.js';
 import { RunBadges } from './run-state.js';
 import { StartAction } from './start-action.js';
 import { StatusCounts } from './status-counts.js';
-import { TypePauseAction } from './repair-controls.js';
+import { TypePauseAction } from './pause-actions.js';
 
 const COLUMNS: readonly Column<ListedWorkflow>[] = [
   {
