@@ -39,9 +39,6 @@ export async function checkRerun(
   const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
   if (request.kind === 'retry') {
     requireRetryable(source, request);
-    if (status === 'stuck' && hasOpenPause(source.inbox.map(decodeEvent))) {
-      throw reject('is paused, and a retry does not end a pause; use "unpause"');
-    }
     if (request.from === undefined) await requireNoWaitingAncestor(host, source.record, memo);
   } else if (!hasEnded(status)) {
     throw reject(`is ${status}, so it and its fork would both run the remaining steps; cancel or terminate it first`);
@@ -64,11 +61,14 @@ export async function checkRerun(
 }
 
 /** @throws WorkflowError ILLEGAL_STATE, which names the alternative */
-export function requireRetryable(run: Pick<WorkflowSnapshot, 'record' | 'journal'>, { from }: RerunChoice): void {
+export function requireRetryable(run: WorkflowSnapshot, { from }: RerunChoice): void {
   const { name, id, status } = run.record;
   const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
   if (hasEnded(status) && status !== 'completed') return;
   if (canRetryStuckRun(run)) {
+    if (hasOpenPause(run.inbox.map(decodeEvent))) {
+      throw reject('is paused, and a retry does not end a pause; use "unpause"');
+    }
     if (from === undefined) return;
     throw reject(
       'is stuck at a step that may have had its effect, and "from" would give that step a new idempotency key; retry it without "from"',

@@ -1,10 +1,11 @@
 // A rollback waits at a step that may have had its effect, and a retry goes forward from there with the step's key.
 import { dependencyDown, minutes, poison, seconds } from 'pulsework';
-import type { ExtendedFlow, ExtendedStep, StepOptions } from 'pulsework/workflow';
+import { memoryWorkflowStore, type ExtendedFlow, type ExtendedStep, type StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
-import { running } from '../../stories/support/story.js';
+import { running, startFleet } from '../../stories/support/story.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
 
 type Body = (flow: ExtendedFlow, shop: Shop) => Promise<unknown>;
@@ -289,6 +290,31 @@ describe('a retry that goes forward', () => {
 
     await expect(handle().retry({ from: 'ship' })).rejects.toThrow('retry it without "from"');
     expect(await statusAfter(seconds(5))).toBe('stuck');
+  });
+
+  it('is refused if a pause arrives while it checks the run', async () => {
+    const shop = new Shop();
+    shop.silent.add('ship');
+    const inner = memoryWorkflowStore();
+    let beforeLease: (() => Promise<void>) | undefined;
+    const workflowStore = storeWith(inner, {
+      async acquire(...request) {
+        const interruption = beforeLease;
+        beforeLease = undefined;
+        await interruption?.();
+        return inner.acquire(...request);
+      },
+    });
+    const fleet = await startFleet(running(orderOf(shop, ship)), { workers: 1, workflowStore });
+    const handle = await fleet.workflows.start('order', { id: 'A', input: null });
+    await fleet.advanceBy(minutes(15));
+    shop.silent.clear();
+    beforeLease = () => fleet.workflows.pause('order', 'A');
+
+    await expect(handle.retry()).rejects.toThrow('is paused');
+
+    await fleet.advanceBy(minutes(1));
+    expect((await handle.describe())?.status).toBe('stuck');
   });
 
   it('is refused once the rollback has undone a step', async () => {
