@@ -87,7 +87,7 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
   const label = `${verb} ${plural(workflows.length, 'workflow')}`;
   return (
     <Dialog
-      title={workflows.length === 0 ? `No workflows to ${action}` : `${label}?`}
+      title={workflows.length === 0 ? `No workflows to ${verb.toLowerCase()}` : `${label}?`}
       confirmLabel={label}
       kind={action === 'resume' || action === 'retry' ? 'primary' : 'danger'}
       disabled={workflows.length === 0 || isPlanStale}

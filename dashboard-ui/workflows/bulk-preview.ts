@@ -7,6 +7,8 @@ import { get } from '../frame/api.js';
 import type { Filters } from '../frame/search-form.js';
 import type { Choice } from './rerun-controls.js';
 
+const STOPPED_STATUSES: ReadonlySet<WorkflowRow['status']> = new Set(['cancelled', 'terminated']);
+
 export interface BulkScope {
   /** The selected rows that are still on the page. Without a selection, an action applies to all matches of `filters`. */
   readonly selected: readonly WorkflowRow[] | undefined;
@@ -27,28 +29,34 @@ export async function planBulkAction(action: BulkAction, scope: BulkScope, choic
     get('workflows/selection', { ...filters, ...choice, action });
   const { selected, filters } = scope;
   if (selected === undefined) return { ...(await preview(filters)), action, scope, choice };
-  // Only its status selects a cancelled or terminated workflow for a retry.
+  // Without its status, a retry would not find a cancelled or terminated workflow.
   const previews = await Promise.all(
     selected.map(({ name, id, status }) => preview({ name, id, ...(action === 'retry' && { status }) })),
   );
   const unaffected = selected.filter((_, index) => isEmpty(previews[index]));
-  return { ...mergePreviews(previews), action, scope, choice, unaffected };
+  return { ...mergePreviews(previews, filters), action, scope, choice, unaffected };
 }
 
 function isEmpty(preview: BulkPreview | undefined): boolean {
   return preview?.workflows.length === 0 && preview.refused === undefined && preview.leftOut === undefined;
 }
 
-/** One click ticks a whole page, so a tick does not ask for a workflow that was cancelled or crashes its workers. */
-function mergePreviews(previews: readonly BulkPreview[]): BulkPreview {
+/**
+ * One click ticks a whole page, so a tick does not ask for a workflow that was stopped or crashes its workers. A search
+ * for the status cancelled or terminated does ask for those workflows.
+ */
+function mergePreviews(previews: readonly BulkPreview[], filters: Filters): BulkPreview {
   const found = previews.flatMap(({ workflows }) => workflows);
+  const stopped = found.filter(
+    ({ status, wasCancelled }) => wasCancelled || (STOPPED_STATUSES.has(status) && status !== filters['status']),
+  );
   const crashing = found.filter(({ crashesWorkers }) => crashesWorkers);
   return {
-    workflows: found.filter(({ crashesWorkers, wasCancelled }) => !crashesWorkers && !wasCancelled),
+    workflows: found.filter((each) => !crashing.includes(each) && !stopped.includes(each)),
     hasMore: false,
     refused: previews.flatMap(({ refused = [] }) => refused),
     alreadyCancelled: previews.flatMap(({ alreadyCancelled = [] }) => alreadyCancelled),
-    leftOutCancelled: found.filter(({ wasCancelled }) => wasCancelled),
+    leftOutCancelled: stopped,
     leftOut: [
       ...previews.flatMap(({ leftOut = [] }) => leftOut),
       ...crashing.map(({ name, id }) => ({ name, id, reason: 'crashes-workers' as const })),

@@ -1,6 +1,6 @@
 // The workflow list shows what holds a workflow up, and a bulk dialog tells the truth before and after its change.
 import type { Page } from 'playwright-core';
-import { days, poison } from 'pulsework';
+import { days, poison, retry } from 'pulsework';
 import { expect, test, type TestContext } from 'vitest';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, type Shop } from '../support/workflow/dashboard-shop.js';
@@ -71,6 +71,44 @@ test('a bulk retry leaves out a paused workflow, also one that is paused while t
 
   expect(await toastOf(page)).toMatch(/^Retry requested for 1 workflow\. Skipped 1: .*"w-1".* because it is paused/);
   await expect.poll(() => shipments.slice(3)).toEqual(['w-2']);
+});
+
+test('a retry of a whole page revives stopped workflows only if the search asks for their status', async (context) => {
+  const shop = await openShop(context);
+  const { workflows, reaches } = shop;
+  await startMany(shop, 'approval', 2, 'running');
+  await workflows.cancel('approval', 'w-0');
+  await workflows.terminate('approval', 'w-1');
+  await reaches('approval', 'w-0', 'cancelled');
+  await reaches('approval', 'w-1', 'terminated');
+  const page = await browser.open(context, shop.board, '/workflows');
+
+  await page.getByLabel('Select this page').check();
+  await click(page, 'Retry 2 selected');
+  await page.getByRole('heading', { name: 'No workflows to retry' }).waitFor();
+  await page.getByText('Left out because somebody stopped them').waitFor();
+  await click(page, 'Close');
+
+  await page.getByRole('link', { name: '1 cancelled' }).click();
+  await page.getByText('1 workflow on this page').waitFor();
+  await page.getByLabel('Select this page').check();
+  await confirmAction(page, 'Retry 1 selected');
+  await reaches('approval', 'w-0', 'running');
+});
+
+test('a bulk cancellation says that it waits for a stuck rollback, but not for a held step', async (context) => {
+  const held = define('held', (flow) => flow.step('ship', () => retry(), { ...ONCE, onExhausted: 'hold' }));
+  const shop = await openShop(context, { definitions: [held] });
+  shop.faults.refunds = true;
+  for (const name of ['order', 'held']) await startMany(shop, name, 1, 'stuck');
+  const page = await browser.open(context, shop.board, '/workflows');
+
+  await confirmAction(page, 'Cancel all matches');
+
+  expect(await toastOf(page)).toBe(
+    'Cancellation requested for 2 workflows. 1 waits until you resume or mark the stuck step.',
+  );
+  await shop.reaches('held', 'w-0', 'cancelled');
 });
 
 test('a bulk retry opens at its main warning, and does not charge again after a lost reply', async (context) => {

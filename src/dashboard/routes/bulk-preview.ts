@@ -1,5 +1,5 @@
 // Adds to the selection of a bulk action what each request will have to wait for.
-import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
+import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import type { BulkAction } from '../../operations/workflows/bulk-actions.js';
 import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
 import {
@@ -9,6 +9,7 @@ import {
   type WorkflowSelection,
 } from '../../operations/workflows/bulk-selection.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
+import { stuckStepsOf } from '../../workflow/records/stuck-commands.js';
 
 /** Why a stored request has no effect yet. */
 export type Delay = 'paused' | 'type-paused' | 'blocked' | 'stuck';
@@ -44,5 +45,8 @@ async function findOwnDelay(
   if (status === 'blocked') return status;
   const record = await operations.clientFor(name).describeOrOutline(name, id);
   if (record !== undefined && (await isPaused(operations, record).catch(ignoreDamagedOrUnreadable))) return 'paused';
-  return status === 'stuck' && action === 'cancel' ? status : undefined;
+  if (status !== 'stuck' || action !== 'cancel') return undefined;
+  // A cancellation ends a hold, but does not interrupt a rollback.
+  const history = await operations.clientFor(name).history(name, id).catch(ignoreOutOfReach);
+  return history !== undefined && stuckStepsOf(history).every(({ kind }) => kind === 'held-step') ? undefined : status;
 }
