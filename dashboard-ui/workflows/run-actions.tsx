@@ -79,15 +79,13 @@ function RecordActions({ workflow: { name, id, status, createdMs, run, endedMs }
 }
 
 function RunningActions({ workflow }: Props): VNode {
-  const { name, id, createdMs, signals } = workflow;
-  const send = (verb: string) => (form: FormData) =>
-    post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id, createdMs });
+  const { name, id, status, createdMs, retries = 0, signals } = workflow;
   return (
     <>
       <Action
         label="Signal"
         confirm={{ title: `Send a signal to ${id}`, label: 'Send signal' }}
-        run={send('signal')}
+        run={(form) => post('workflows/signal', { ...Object.fromEntries(form), name, id, createdMs })}
         done="Signal sent"
       >
         <PauseDelay workflow={workflow} />
@@ -104,6 +102,20 @@ function RunningActions({ workflow }: Props): VNode {
         </Field>
       </Action>
       <PauseAction workflow={workflow} />
+      {/* The key closes an open dialog once somebody else has repaired the workflow. */}
+      <StopActions key={`${status === 'stuck'} ${retries}`} workflow={workflow} />
+    </>
+  );
+}
+
+function StopActions({ workflow }: Props): VNode {
+  const { name, id, status, createdMs, retries = 0 } = workflow;
+  // A workflow that crashes its workers alternates between running and blocked.
+  const target = { name, id, createdMs, retries, ...(status === 'stuck' && { status }) };
+  const send = (verb: string) => (form: FormData) =>
+    post(`workflows/${verb}`, { ...Object.fromEntries(form), ...target });
+  return (
+    <>
       <Action
         label="Cancel"
         kind="danger"

@@ -85,6 +85,20 @@ it('`retry --dry-run` previews the fork of a completed workflow, but not its ret
   });
 });
 
+it.each(['', ' --dry-run'])('a repeated `retry --fork%s` names the fork, and advises no other id', async (flag) => {
+  const { run } = await shop();
+  const command = 'retry order done --fork copy --from pack';
+  expect((await run(command)).code).toBe(0);
+
+  const { code, stderr } = await run(command + flag);
+
+  expect([code, stderr]).toEqual([
+    1,
+    expect.stringMatching(/"copy" already exists and is \w+, so nothing was started/),
+  ]);
+  expect(stderr).not.toContain('another id');
+});
+
 it('`show` mentions no further children of a workflow that has none', async () => {
   const { run } = await shop();
 

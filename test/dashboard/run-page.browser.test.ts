@@ -1,11 +1,12 @@
 // A workflow's page shows its state, and its dialogs show their consequences before they can be confirmed.
 import type { Page } from 'playwright-core';
-import { consoleLogger, hours } from 'pulsework';
+import { consoleLogger, hours, retry } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
 import { expect, it, type TestContext } from 'vitest';
 import { z } from 'zod';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, showsStatus } from '../support/workflow/dashboard-shop.js';
+import { define } from '../support/workflow/fleet-tools.js';
 import { stuckRefunds } from '../support/workflow/stuck-refunds.js';
 import { WAIT, startWithDashboard } from './charging-service.js';
 
@@ -61,6 +62,45 @@ it('a Retry dialog refuses or closes once somebody else has retried the run', as
   expect(ledger.of('A')).toEqual([...ROLLED_BACK, ...ROLLED_BACK]);
 });
 
+it.for(['resume', 'retry'])(
+  'a Terminate dialog refuses or closes after a %s by somebody else',
+  async (repair, context) => {
+    let isDown = repair === 'resume';
+    const job = define('job', async (flow) => {
+      await flow.step('ship', () => (isDown ? retry() : 'shipped'), {
+        redelivery: { maxDeliveries: 1 },
+        onExhausted: 'hold',
+      });
+      await flow.signal('delivered');
+    });
+    const { board, workflows, reaches } = await serve(job);
+    const handle = await workflows.start(job, { id: 'A', input: null });
+    const page = await browser.open(context, board, '/workflows/job/A');
+    const dialog = page.getByRole('dialog');
+    await showsStatus(page, isDown ? 'stuck' : 'running');
+    await button(page, 'Terminate').click();
+    await page.route(/workflows\/show/, (route) => route.abort());
+    await page.getByText('Showing data from').first().waitFor();
+    if (isDown) {
+      isDown = false;
+      await handle.resume();
+    } else {
+      await handle.cancel();
+      await reaches('job', 'A', 'cancelled');
+      await handle.retry();
+    }
+    await reaches('job', 'A', 'running');
+
+    await confirmButton(page).click();
+    await dialog.getByText('review it and try again').waitFor();
+    await page.unrouteAll();
+    await dialog.waitFor({ state: 'detached' });
+
+    await workflows.handle('job', 'A').signal('delivered');
+    await reaches('job', 'A', 'completed');
+  },
+);
+
 it('no retry, fork or cancellation can be confirmed before its preview', async (context) => {
   const { page, dialog, workflows, reaches } = await openOrder(context, 'failed', ['ship']);
   const expectWait = async (name: string): Promise<void> => {
@@ -110,7 +150,7 @@ it('a fork under the id of an earlier fork is rejected', async (context) => {
   await dialog.getByLabel('New id').fill('B');
   await confirmButton(page).click();
 
-  await dialog.getByText('already exists; choose another id').waitFor();
+  await dialog.getByText('already exists and is completed, so nothing was started').waitFor();
   expect(ledger.of('B')).toEqual(['ship']);
 });
 

@@ -112,6 +112,18 @@ test('the dashboard API still returns workflow data while the broker is down', a
   for (const path of READS) expect(JSON.stringify((await callApi(shop.board, path)).body)).toContain('tea');
 });
 
+test('the stored cancellation of a blocked workflow is a success, and shows as pending', async (context) => {
+  const { board, store } = await openShop(context);
+  const record = storedRecord('approval', 1, { status: 'blocked', endedMs: undefined, input: 'go' });
+  const journal = [{ kind: 'command', at: 0, atMs: record.createdMs, command: 'step', name: 'removed' }] as const;
+  await store.restore({ record, journal });
+
+  expect(await callApi(board, 'workflows/cancel', { name: 'approval', id: 'w-1' })).toMatchObject({ status: 200 });
+
+  const show = async () => (await callApi(board, 'workflows/show?name=approval&id=w-1')).body;
+  await expect.poll(show).toMatchObject({ status: 'blocked', cancellation: expect.any(String) });
+});
+
 test('the workflow routes reject an action on an unknown workflow or one in the wrong status, and log actions without payloads', async (context) => {
   const shop = await openShop(context);
   await failOrder(shop, 'tea');

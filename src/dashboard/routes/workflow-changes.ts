@@ -2,7 +2,7 @@
 import { toError } from '../../core/base/errors.js';
 import {
   parseWorkflowValue,
-  performAction,
+  requestAction,
   type WorkflowAction,
   type WorkflowTarget,
 } from '../../operations/workflows/actions.js';
@@ -62,7 +62,7 @@ export function workflowChangeRoutes(operations: WorkflowOperations): Route[] {
   const single = Object.entries(ACTION_PARSER_BY_KIND).map(([kind, actionOf]) =>
     postRoute(`workflows/${kind}`, `${kind} workflow`, async (request) => {
       const target = parseTarget(request);
-      return { action: (await performAction(operations.clientFor(target.name), target, actionOf(request))).outcome };
+      return { action: (await requestAction(operations.clientFor(target.name), target, actionOf(request))).outcome };
     }),
   );
   const bulk = BULK_ACTIONS.map((action) =>
@@ -109,8 +109,14 @@ async function logBulkChange(
 }
 
 function parseTarget({ text, optionalText, optionalNumber }: ParameterReaders): WorkflowTarget {
-  const seen = { status: optionalText('status'), createdMs: optionalNumber('createdMs'), run: optionalNumber('run') };
-  return { name: text('name'), id: text('id'), ...seen };
+  return {
+    name: text('name'),
+    id: text('id'),
+    status: optionalText('status'),
+    createdMs: optionalNumber('createdMs'),
+    run: optionalNumber('run'),
+    retries: optionalNumber('retries'),
+  };
 }
 
 function parseTargets<Target>(
