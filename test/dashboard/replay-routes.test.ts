@@ -1,7 +1,9 @@
 // The confirmation of a counted replay, and the messages that a replay skips.
 import { wire } from 'pulsework/wire';
 import { expect, it } from 'vitest';
+import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import { callApi } from '../support/dashboard-api.js';
+import { WAIT, chargingService, startWithDashboard } from './charging-service.js';
 import { startOrderService } from './order-service.js';
 import { switchableBroker } from './switchable-broker.js';
 
@@ -48,6 +50,27 @@ it('a count that has changed runs nothing until the new count is confirmed', asy
   expect(ledger.charge).toEqual(['k1', 'k2']);
   await confirm(recount.id);
   expect(await endOfReplay()).toMatchObject({ dryRun: false, completed: 2 });
+});
+
+it('a count that kept an unfinished run does not replace that run after it has completed', async () => {
+  const { board, open, workflows } = await startWithDashboard(chargingService().config);
+  const finish = async (path: string, body: object): Promise<ReplayJob> => {
+    await callApi(board, path, body);
+    await expect.poll(async () => (await callApi(board, 'replay')).body, WAIT).toMatchObject({ isRunning: false });
+    return (await callApi<ReplayJob>(board, 'replay')).body;
+  };
+  const request = { handler: 'pulsework-workflow-settle:priced', sinceMs: 1, again: true, dryRun: true };
+  await open('a');
+  await expect.poll(() => finish('replay', request), WAIT).toMatchObject({ selected: 1 });
+  const count = await finish('replay', request);
+  expect(count.workflows).toMatchObject({ runsReplaced: 0 });
+  await workflows.signal('settle', 's-a', 'unplugged');
+  await expect.poll(() => workflows.describe('settle', 's-a'), WAIT).toMatchObject({ status: 'completed' });
+
+  const recount = await finish('replay/confirm', { id: count.id });
+
+  expect(recount).toMatchObject({ dryRun: true, selected: 1, canConfirm: true, workflows: { runsReplaced: 1 } });
+  expect(await workflows.describe('settle', 's-a')).toMatchObject({ status: 'completed' });
 });
 
 it('a replay on the development broker skips a dead letter, and its redrive shows as acknowledged', async () => {

@@ -12,7 +12,7 @@ import { applicationOptionsOf } from '../dead-letter-service.js';
 import { maskingOf } from '../masking.js';
 import { HttpError, getRoute, postRoute, type Route, type RouteRequest } from '../route.js';
 
-const COUNT_CHANGED_NOTE = 'Nothing was replayed, because the number of messages has changed. This is the new count.';
+const COUNT_CHANGED_NOTE = 'Nothing was replayed, because the count has changed. This is the new count.';
 
 /** What the operator asked for. */
 export interface ReplayRequest extends Pick<
@@ -77,6 +77,14 @@ function logWithoutKey({ addLogFields }: RouteRequest, asked: ReplayRequest): vo
   addLogFields({ handler, ...range, types, again, newest, replace, from, dryRun, replayId });
 }
 
+function repeatsSameWork(recount: ReplayResult, count: ReplayJob): boolean {
+  return (
+    recount.selected === count.selected &&
+    recount.workflows?.runsStarted === count.workflows?.runsStarted &&
+    recount.workflows?.runsReplaced === count.workflows?.runsReplaced
+  );
+}
+
 class ReplayJobs {
   latest: ReplayJob | undefined;
   whenEnded: Promise<void> | undefined;
@@ -105,9 +113,9 @@ class ReplayJobs {
       );
     }
     return this.#begin({ ...request, dryRun: false }, async (replay) => {
-      // The workers may have finished messages that the count skipped, which the replay would now run as well.
+      // The workers may have finished messages or runs that the count left out, which the replay would now repeat.
       const recount = await this.#prepare({ ...request, dryRun: true }, this.#cancellation.signal)();
-      if (recount.selected === count.selected || this.#cancellation.signal.aborted) return replay();
+      if (repeatsSameWork(recount, count) || this.#cancellation.signal.aborted) return replay();
       return { ...recount, dryRun: true, notes: [COUNT_CHANGED_NOTE, ...recount.notes] };
     });
   }
