@@ -108,6 +108,16 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
   };
 }
 
+/**
+ * For an error from before the first message. The text of a timeout leaves open whether the broker processed the request,
+ * but that request was not a message.
+ */
+export function describeFailureBeforePublish(error: Error): string {
+  return error instanceof TransportError && error.code === 'CALL_TIMED_OUT'
+    ? 'the broker did not answer'
+    : error.message;
+}
+
 /** The messages that `publishJson` would send. @throws InputError */
 export async function encodeJsonMessages(options: PublishJsonOptions): Promise<EncodedMessage[]> {
   const { transport, topic, declaration, input, split } = options;

@@ -1,4 +1,6 @@
-import { PassThrough } from 'node:stream';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { PassThrough, pipeline } from 'node:stream';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { defineHandler, success, topic, type Codec } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
@@ -9,6 +11,7 @@ import { wire } from 'pulsework/wire';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import type { Topic } from '../../src/core/message/topic.js';
+import { closedAfterTest } from '../support/closed-after-test.js';
 import { runCli, startCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 
@@ -188,6 +191,30 @@ it('`publish` exits with 1 when the broker rejects a message, and does not repor
   expect(result.code).toBe(1);
   expect(result.json()).toMatchObject([{ count: 1, published: [{ lastRecord: 1 }], failure: { line: 2 } }]);
 });
+
+it.each([
+  ['declares', configFor(topic('frozen')).handlers],
+  ['does not declare', []],
+])(
+  '`publish` says that nothing was published if a lookup times out for a topic that the config %s',
+  async (_, handlers) => {
+    // The broker receives only the handshake of each connection.
+    const proxy = createServer((client) => {
+      const upstream = connect(Number(new URL(dev.serviceUrl).port), '127.0.0.1');
+      client.once('data', (handshake) => upstream.write(handshake));
+      client.once('close', () => upstream.destroy());
+      pipeline(upstream, client, () => undefined);
+    });
+    await once(closedAfterTest(proxy).listen(0, '127.0.0.1'), 'listening');
+
+    const result = await runCli(['publish', 'frozen', '-d', '1'], {
+      env: { PULSAR_URL: `pulsar://127.0.0.1:${(proxy.address() as AddressInfo).port}` },
+      config: { handlers, connection: { requestTimeoutMs: 50, operationTimeoutMs: 100 } },
+    });
+
+    expect(result).toMatchObject({ code: 1, stderr: 'error: nothing was published: the broker did not answer\n' });
+  },
+);
 
 it.each([0, 3])('tail without following stops on a topic that is never idle (%i partitions)', async (partitions) => {
   const name = `busy-${partitions}`;

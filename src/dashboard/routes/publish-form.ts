@@ -3,7 +3,7 @@ import { TransportError, toError } from '../../core/base/errors.js';
 import { findDeclaredTopic, planApplication } from '../../operations/application-plan.js';
 import { LocalHandlers } from '../../operations/dead-letters/local-handlers.js';
 import { describeJsonSyntaxError } from '../../operations/json-input.js';
-import { publishJson, type PublishJsonOptions } from '../../operations/publish-json.js';
+import { describeFailureBeforePublish, publishJson, type PublishJsonOptions } from '../../operations/publish-json.js';
 import { hasPublishHooks, publishWithPlugins, type PublishOutcome } from '../../operations/publish-with-plugins.js';
 import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import type { DashboardContext } from '../context.js';
@@ -34,12 +34,8 @@ function describeFailure({ count, isInDoubt }: PublishOutcome, error: Error): [s
   if (isInDoubt === true) {
     return [504, `The broker may have stored the message, so search for it before you publish again: ${error.message}`];
   }
-  if (!(error instanceof TransportError && error.retriable)) return [400, `Nothing was published: ${error.message}`];
-  // The text of a timeout leaves open whether the broker processed the request, but that request was not the message.
-  return [
-    503,
-    `Nothing was published: ${error.code === 'CALL_TIMED_OUT' ? 'the broker did not answer' : error.message}`,
-  ];
+  const isTransient = error instanceof TransportError && error.retriable;
+  return [isTransient ? 503 : 400, `Nothing was published: ${describeFailureBeforePublish(error)}`];
 }
 
 async function publish(
