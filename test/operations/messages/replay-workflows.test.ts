@@ -1,6 +1,6 @@
 // What a replay reports about the workflows behind its handler, and which commands it suggests. Each case lists all notes.
 import { seconds, topic } from 'pulsework';
-import { Messages, type ReplayProgress } from 'pulsework/operations';
+import { DeadLetters, Messages, type ReplayProgress } from 'pulsework/operations';
 import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
 import { running } from '../../stories/support/story.js';
@@ -351,6 +351,36 @@ describe('a replay to a trigger', () => {
 
     expect(await replay(STARTS)).toMatchObject({ skipped: 0, isComplete: true, workflows: counts(0, 1, 1) });
     expect(await fleet.workflows.describe('pay', 'a')).toMatchObject({ status: 'running', input: bill('a') });
+  });
+
+  it('leaves a dead letter whose redrive does not run the replaced workflow again', async () => {
+    let charges = 0;
+    const { fleet, publish, replay } = await shop({
+      run: (flow) => flow.signal('paid').then(() => flow.step('charge', () => ++charges)),
+    });
+    await publish(bills, bill('a', 999));
+    await fleet.workflows.cancel('pay', 'a');
+    await publish(bills, bill('a'));
+    await replay(STARTS);
+    await publish(payments, bill('a'));
+
+    const redrive = await fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive());
+    await fleet.advanceBy(seconds(1));
+
+    expect(redrive).toMatchObject({ completed: 1 });
+    expect(await fleet.workflows.describe('pay', 'a')).toMatchObject({ status: 'completed', result: 1 });
+  });
+
+  it('skips a dead-lettered start whose message also signals the run', async () => {
+    const { fleet, publish, replay } = await shop({ run: waitsForever, signalsOnBills: true });
+    await publish(bills, bill('a', 999));
+    await fleet.workflows.cancel('pay', 'a');
+    await publish(bills, bill('a'));
+
+    const { skipped, notes } = await replay({ ...STARTS, newest: false });
+
+    expect(skipped).toBe(1);
+    expect(notes).toContainEqual(expect.stringContaining('have a dead letter'));
   });
 
   it('cancels nothing in a dry run with "replace"', async () => {
