@@ -35,7 +35,9 @@ import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { startBenchmark } from './worker/start-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
+import { cancelAllBenchmark } from './workflow/cancel-all-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
+import { longHistoryBenchmark } from './workflow/long-history-benchmark.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
 import { streamBenchmark } from './workflow/stream-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
@@ -79,6 +81,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
   workflowBenchmark,
   workflowSleepersBenchmark,
   streamBenchmark,
+  cancelAllBenchmark,
+  longHistoryBenchmark,
   rehearseBenchmark,
   ...scaleBenchmarks,
   startupBenchmark,

@@ -6,6 +6,7 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { commandsWithUnansweredRequest } from '../../workflow/records/unanswered-requests.js';
 import { describeWait } from '../../workflow/replay/command.js';
+import { groupsOf } from './bulk-groups.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -14,11 +15,14 @@ export async function findAlreadyCancelled(
   operations: WorkflowOperations,
   workflows: readonly Pick<WorkflowRecord, 'name' | 'id' | 'status'>[],
 ): Promise<WorkflowKey[]> {
+  // The history of a blocked workflow may be too large to load.
+  const active = workflows.filter(({ status }) => !hasEnded(status) && status !== 'blocked');
   const cancelled: WorkflowKey[] = [];
-  for (const { name, id, status } of workflows) {
-    // The history of a blocked workflow may be too large to load.
-    if (hasEnded(status) || status === 'blocked') continue;
-    if (await operations.hasCancellation({ name, id }).catch(ignoreDamagedOrUnreadable)) cancelled.push({ name, id });
+  for await (const group of groupsOf(active.map(({ name, id }) => ({ name, id })))) {
+    const answers = await Promise.all(
+      group.map((key) => operations.hasCancellation(key).catch(ignoreDamagedOrUnreadable)),
+    );
+    cancelled.push(...group.filter((_, index) => answers[index]));
   }
   return cancelled;
 }
