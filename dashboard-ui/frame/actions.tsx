@@ -124,6 +124,11 @@ function openAtTop(dialog: HTMLDialogElement | null): void {
   dialog.scrollTop = 0;
 }
 
+/** The first click of two may have opened this dialog, with its confirm button under the pointer. */
+function ignoreRepeatedClick(event: MouseEvent): void {
+  if (event.detail > 1) event.preventDefault();
+}
+
 /** A modal form. It cannot be confirmed while a `Preview` among its children is loading. */
 export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose, children }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
@@ -162,7 +167,13 @@ export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose
           <button type="button" onClick={close}>
             Close
           </button>
-          <button type="submit" class={kind ?? 'primary'} disabled={isDisabled} aria-disabled={busy}>
+          <button
+            type="submit"
+            class={kind ?? 'primary'}
+            disabled={isDisabled}
+            aria-disabled={busy}
+            onClick={ignoreRepeatedClick}
+          >
             {confirmLabel}
           </button>
         </div>

@@ -48,6 +48,24 @@ it('a counted replay runs with one click, with the same handler, range and maske
   expect(await page.getByRole('main').innerText()).not.toContain('tok_1');
 });
 
+it('the second click of a double click on Start does not confirm the count that appears under it', async (context) => {
+  const { page, dialog, click, call, publish, expectState } = await openService(context, '/messages');
+  await publish('k1');
+  await expectState('k1', 'audit', 'acknowledged');
+  const posts: string[] = [];
+  page.on('request', (request) => void (request.method() === 'POST' && posts.push(new URL(request.url()).pathname)));
+  await fillInReplay(page, 'audit');
+  await click('Start');
+
+  await dialog.getByRole('button', { name: 'Replay 1 message' }).click({ trial: true });
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  await page.waitForResponse('**/api/replay');
+
+  expect(posts).toEqual(['/api/replay']);
+  expect(await call('replay')).toMatchObject({ dryRun: true });
+});
+
 it('the Replay form chooses no handler by itself, and stays open if its range is reversed', async (context) => {
   const { page, dialog, click } = await openService(context, '/messages');
   await page.getByRole('link', { name: 'mailer' }).waitFor();
