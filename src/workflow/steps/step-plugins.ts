@@ -1,5 +1,8 @@
-// Describes a step attempt to the plugins that wrap it.
+// Wraps the function of a step attempt, and describes the attempt to plugins.
 import { sharedGetter } from '../../core/base/shared-getter.js';
+import { isObservable } from '../../core/handler/discarded-observable.js';
+import { MISTAKE_WARNINGS } from '../../core/handler/mistake-warnings.js';
+import { poison } from '../../core/outcome/outcome.js';
 import type { StepCall } from '../../ports/plugin.js';
 import type { RunningStep } from '../define/step-options.js';
 import { fromStoredValue } from '../define/plain-value.js';
@@ -35,5 +38,13 @@ export function withPlugins(
       () => fromStoredValue(record.input),
     );
     return around(step, () => run(context));
+  };
+}
+
+/** For a compensation, whose result is discarded. It is not retried, because the Observable may have done its work. */
+export function rejectingObservable(run: StepFunction): StepFunction {
+  return async (context) => {
+    const result: unknown = await run(context);
+    return isObservable(result) ? poison(MISTAKE_WARNINGS.discardedObservable) : result;
   };
 }

@@ -104,11 +104,11 @@ describe('a discarded Observable', () => {
   });
 
   it.each([
-    { hasPlugin: false, refunds: 0, count: 1 },
-    { hasPlugin: true, refunds: 2, count: 0 },
-  ])(
-    'is reported $count times for a compensation, if a plugin subscribes: $hasPlugin',
-    async ({ hasPlugin, refunds, count }) => {
+    { hasPlugin: false, refunds: 0, status: 'stuck', error: 'lastValueFrom()' },
+    { hasPlugin: true, refunds: 2, status: 'failed', error: 'no stock' },
+  ] as const)(
+    'from a compensation leaves its run $status, if a plugin subscribes: $hasPlugin',
+    async ({ hasPlugin, refunds, status, error }) => {
       const refund = vi.fn<() => Promise<void>>().mockResolvedValue();
       const workflows = workflowsWith(async (flow) => {
         await flow.step('charge', () => 1, { compensate: async () => defer(refund) });
@@ -118,13 +118,13 @@ describe('a discarded Observable', () => {
         name: 'rxjs',
         aroundStep: (_, next) => next().then((result) => (isObservable(result) ? lastValueFrom(result) : result)),
       };
-      const { kit, warnings } = await start({ workflows, plugins: hasPlugin ? [subscriber] : [] });
+      const { kit } = await start({ workflows, plugins: hasPlugin ? [subscriber] : [] });
       for (const id of ['a', 'b']) await kit.workflows.start('order', { id, input: null });
       await kit.settled();
 
-      expect(await kit.workflows.list({ status: 'failed' })).toHaveLength(2);
+      const runs = await kit.workflows.list({ status });
+      expect(runs.map((run) => run.error?.message.includes(error))).toEqual([true, true]);
       expect(refund).toHaveBeenCalledTimes(refunds);
-      expect(warnings('the compensation of "charge" in workflow "order"')).toHaveLength(count);
     },
   );
 

@@ -1,5 +1,4 @@
 // The local step attempts of one activation: starts and aborts them, and collects their ends.
-import { warnIfObservable } from '../../../core/handler/discarded-observable.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
 import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -18,7 +17,7 @@ import type { AttemptEnd } from '../../replay/step-end.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
 import type { EncodeStepMessage } from '../../steps/returned-messages.js';
 import type { StepEffectStores } from '../../steps/step-effect-stores.js';
-import { withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
+import { rejectingObservable, withPlugins, type AroundStep, type StepStub } from '../../steps/step-plugins.js';
 import type { StepSlots } from '../../steps/step-slots.js';
 import { describeWaits } from '../commands/due-times.js';
 import { MapAttempts } from '../commands/map-slots.js';
@@ -132,8 +131,9 @@ export class RunningSteps {
     this.#deps.trouble.onStepAlive(execution.record, command);
     const copies = run instanceof TransactionalStepRun ? run.chunks : undefined;
     const work = this.#streams.withWrite(command, stub ?? command.step.run ?? (() => undefined), copies);
+    const call = withPlugins(this.#deps.aroundStep, execution, command, work);
     run.start(
-      this.#leased.reporter.wrapWithObserver(command, withPlugins(this.#deps.aroundStep, execution, command, work)),
+      this.#leased.reporter.wrapWithObserver(command, command.kind === 'compensate' ? rejectingObservable(call) : call),
       idempotencyKeyOf(execution, command.at),
       this.#leased.heartbeats,
       () => {
@@ -152,10 +152,6 @@ export class RunningSteps {
       const wasStalled = given.kind === 'timed-out' && (!lease.isHeld || lease.lateRenewalCount > lateRenewalCount);
       const end = wasStalled ? { ...given, wasStalled } : given;
       this.#deps.trouble.onStepEnded(command);
-      if (command.kind === 'compensate' && end.kind === 'returned') {
-        const name = `the compensation of "${command.name}" in workflow "${execution.record.name}"`;
-        warnIfObservable(end.value, this.#deps.logger, name);
-      }
       this.#finished.push({ command, end: execution.hasMisusedFlow ? { kind: 'misused-flow' } : end });
       this.#leased.waker.wakeWithoutEvent();
     };
