@@ -20,7 +20,7 @@ const PICTURES: readonly Picture[] = [
   { name: 'dashboard', path: '/', lastCard: 'Topology', width: 1360 },
   { name: 'dashboard-handler', path: '/handlers/create-invoice', lastCard: 'time in the handler', width: 1200 },
   { name: 'dashboard-dead-letters', path: '/dead-letters', lastCard: 'no exchange rate', width: 1200 },
-  { name: 'dashboard-workflow', path: '/workflows/fulfilment/order-1060', lastCard: 'book-courier', width: 1200 },
+  { name: 'dashboard-workflow', path: '/workflows/fulfilment/order-1060', lastCard: 'Timeline', width: 1200 },
 ];
 /** The charts show the last minute. */
 const TRAFFIC_MS = 65_000;
