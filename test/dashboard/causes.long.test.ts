@@ -183,7 +183,7 @@ it.each(['a worker', '`pulsework dashboard`'])('the publish form of %s goes thro
     callApi(board, 'messages/publish', { topic: 'persistent://public/default/eu-orders', key, payload: '"card 4111"' });
 
   expect(await Promise.all(['locked', 'a', 'b'].map(publish))).toEqual([
-    { status: 400, body: { error: 'the vault is locked (0 published, none unconfirmed)' } },
+    { status: 400, body: { error: 'Nothing was published: the vault is locked' } },
     { status: 200, body: { count: 1 } },
     { status: 200, body: { count: 1 } },
   ]);
