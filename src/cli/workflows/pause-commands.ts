@@ -3,8 +3,8 @@ import type { Command } from 'commander';
 import { formatCommand } from '../../core/base/command-line.js';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import { checkActionApplies, performAction, requireWorkflowRecord } from '../../operations/workflows/actions.js';
+import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
-import { hasOpenPause } from '../../workflow/pauses/pauses.js';
 import { resumeOfPausedError } from '../../workflow/client/operator-controls.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
@@ -61,7 +61,7 @@ async function checkTarget(operations: WorkflowOperations, { kind, name, id }: P
   if (id === undefined) return;
   const record = await requireWorkflowRecord(client.handle(name, id));
   checkActionApplies(record, { name, id }, { kind });
-  if (kind === 'resume' && hasOpenPause(await operations.inboxOf(record))) throw resumeOfPausedError({ name, id });
+  if (kind === 'resume' && (await isPaused(operations, record))) throw resumeOfPausedError({ name, id });
 }
 
 async function storeRequest(operations: WorkflowOperations, { kind, name, id }: PauseRequest): Promise<void> {
