@@ -1,8 +1,8 @@
 // The round trips of a transaction of `postgresEffects`, and what becomes of its prepared statements.
-import type pg from 'pg';
+import pg from 'pg';
 import type { RecordedOutcome } from 'pulsework';
 import { postgresEffects, type PostgresPool, type PostgresQuerier } from 'pulsework/postgres';
-import { expect } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';
 import { countRoundTrips } from '../support/servers/postgres/round-trips.js';
@@ -138,19 +138,57 @@ test.for(Object.entries(WRAPPERS))(
   },
 );
 
-test('a wrapper of query sees each BEGIN, and can add a setting to the transaction', async ({ postgres }) => {
-  const pool = postgres.newPool({ max: 1 });
-  pool.on('connect', (client) => {
-    const query = client.query.bind(client) as Query;
-    const withTenant = (text: unknown): unknown =>
-      typeof text === 'string' && text.startsWith('BEGIN') ? `${text}; SET LOCAL app.tenant = 'north'` : text;
-    Object.assign(client, { query: (text: unknown, values: unknown) => query(withTenant(text), values) });
-  });
-  const { book } = await openLedger(postgres, pool);
-  let rows: unknown;
-  await book('a', async (tx) => ({ rows } = await tx.query(`SELECT current_setting('app.tenant', true) AS tenant`)));
+function withTenant(query: Query): Query {
+  return function (this: unknown, text, ...rest) {
+    const isBegin = typeof text === 'string' && text.startsWith('BEGIN');
+    return query.call(this, isBegin ? `${text}; SET LOCAL app.tenant = 'north'` : text, ...rest);
+  };
+}
 
-  expect(rows).toEqual([{ tenant: 'north' }]);
+const driverQuery = Reflect.get(pg.Client.prototype, 'query') as Query;
+
+const ADD_TENANT: Readonly<Record<string, (pool: pg.Pool) => void>> = {
+  'a wrapper of each client': (pool) => {
+    pool.on('acquire', (client) => Object.assign(client, { query: withTenant(driverQuery) }));
+  },
+  'a patch of the driver': () => {
+    Reflect.set(pg.Client.prototype, 'query', withTenant(driverQuery));
+    onTestFinished(() => void Reflect.set(pg.Client.prototype, 'query', driverQuery));
+  },
+  'a proxy of each client': (pool) => {
+    const connect = pool.connect.bind(pool);
+    const get = (client: pg.PoolClient, name: PropertyKey): unknown =>
+      name === 'query' ? withTenant(driverQuery).bind(client) : Reflect.get(client, name);
+    Object.assign(pool, { connect: async () => new Proxy(await connect(), { get }) });
+  },
+};
+
+test.for(Object.keys(ADD_TENANT).flatMap((name) => ['before', 'after'].map((when) => ({ name, when }))))(
+  '$name that is added $when the start sees each BEGIN, and can add a setting to it',
+  async ({ name, when }, { postgres }) => {
+    const pool = postgres.newPool({ max: 1 });
+    if (when === 'before') ADD_TENANT[name]!(pool);
+    const { book } = await openLedger(postgres, pool);
+    if (when === 'after') ADD_TENANT[name]!(pool);
+    let rows: unknown;
+    await book('a', async (tx) => ({ rows } = await tx.query(`SELECT current_setting('app.tenant', true) AS tenant`)));
+
+    expect(rows).toEqual([{ tenant: 'north' }]);
+  },
+);
+
+test("a library's transaction joins through a wrapper that accepts only SQL text", async ({ postgres }) => {
+  const pool = postgres.newPool({ max: 1 });
+  const wrap = STRICT_WRAPPERS['rejects anything but text']!;
+  pool.on('connect', (client) => Object.assign(client, { query: wrap(client.query.bind(client) as Query) }));
+  const { book, lines } = await openLedger(postgres, pool);
+
+  await book('a', async (tx) => {
+    await tx.query('BEGIN');
+    await tx.query('COMMIT');
+  });
+
+  expect(await lines()).toEqual(['a']);
 });
 
 test.for(Object.entries({ ...WRAPPERS, ...STRICT_WRAPPERS }))(

@@ -254,6 +254,31 @@ describe('tx', () => {
     await second.transaction.rollback();
   });
 
+  test("shows an assigned property to the client's own methods, until its transaction ends", async ({ postgres }) => {
+    const shop = await openShop(postgres, { max: 1 });
+    const client = await shop.pool.connect();
+    const extensions = {
+      tenant: 'none',
+      readTenant(): string {
+        return this.tenant;
+      },
+    };
+    const extended = Object.assign(client, extensions);
+    client.release();
+    const { transaction, tx } = await shop.begin();
+    const view = tx as pg.PoolClient & typeof extensions;
+
+    view.tenant = 'north';
+    expect(view.readTenant()).toBe('north');
+    Reflect.deleteProperty(view, 'tenant');
+    expect(view.readTenant()).toBe('none');
+    view.tenant = 'south';
+    await transaction.commit(DONE);
+    expect(extended.readTenant()).toBe('none');
+    view.tenant = 'late';
+    expect(extended.readTenant()).toBe('none');
+  });
+
   test('commits a statement that was sent but not awaited together with the outcome', async ({ postgres }) => {
     const shop = await openShop(postgres);
     const runtime = await shop.handle(['A'], async (tx) => {

@@ -44,6 +44,7 @@ export interface PgPool extends PostgresPool {
 
 const CANCEL_REQUEST_CODE = 80_877_102;
 const CANCEL_TIMEOUT_MS = 1_000;
+const DRIVER_QUERY_PATTERN = /^query\([^]*?\.submit\b/;
 
 /** The pool would wait for the server to close its side, and would serve no waiting caller until then. */
 export function closeSocket(client: PgClient): void {
@@ -64,6 +65,14 @@ export function ignoreErrorsUntilHandedOver(client: PgClient): void {
 /** The statement that the server is running, which may be the user's. Newer versions of `pg` warn of the older name. */
 export function runningSql(client: PgClient): string | undefined {
   return ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text;
+}
+
+/**
+ * False if a wrapper, a subclass or a patch of the driver receives the statements first. A patch leaves no trace in the
+ * prototype chain, so this looks at the source: the method of `pg` handles custom queries.
+ */
+export function hasDriverQuery(client: PgClient): boolean {
+  return DRIVER_QUERY_PATTERN.test(Function.prototype.toString.call(Reflect.get(client, 'query')));
 }
 
 export function isRunningStatement(client: PgClient): boolean {

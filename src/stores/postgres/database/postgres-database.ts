@@ -184,12 +184,11 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Lets `preparedQuery` prepare statements, unless the driver or a pooler rules that out. */
-  enablePreparedStatements(options?: { readonly alwaysProbes: boolean }): Promise<void> {
+  enablePreparedStatements(): Promise<void> {
     return this.preparedStatements.enableIfSupported(
       this.#options.pool,
       () => this.isBehindSessionSharingPooler(),
       () => this.#withConnection(probePipeline),
-      options?.alwaysProbes,
     );
   }
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { toError } from '../../../core/base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
+import { hasDriverQuery } from './pg-driver.js';
 import { canPipeline, runPipeline, type PipelinedStatement, type PipelineTrailer } from './pipeline.js';
 import type { PostgresClient, PostgresPool, PostgresResult } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';
@@ -58,23 +59,26 @@ export class PreparedStatements {
     return this.#acceptsPipelines && canPipeline(client, values);
   }
 
+  /** Like `canPipeline`, but false if any code around `client.query` would receive the pipeline instead of SQL text. */
+  canPipelineDirectly(connection: PostgresConnection, values: readonly unknown[]): boolean {
+    return this.canPipeline(connection, values) && hasDriverQuery(connection.client);
+  }
+
   /** RDS Proxy pins a connection that calls `set_config`, so a pooler gets a notification in a statement of its own. */
   canNotifyAfter(connection: PostgresConnection, values: readonly unknown[]): boolean {
     return this.#isEnabled && this.canPipeline(connection, values);
   }
 
-  /** @param alwaysProbes for a store whose users may have a wrapper that needs SQL text on a direct connection too */
   async enableIfSupported(
     pool: PostgresPool,
     sharesSessions: () => Promise<boolean>,
     probePipeline: () => Promise<boolean>,
-    alwaysProbes = false,
   ): Promise<void> {
     // Only a pool from `pg` has this member. Other implementations accept nothing but SQL text.
     if (!('Client' in pool)) return;
     this.#isEnabled = !(await sharesSessions().catch(() => true));
     // Behind a pooler, releases before 1.6 sent only SQL text, and a wrapper around the clients may rely on that.
-    this.#acceptsPipelines = (this.#isEnabled && !alwaysProbes) || (await probePipeline().catch(() => false));
+    this.#acceptsPipelines = this.#isEnabled || (await probePipeline().catch(() => false));
   }
 
   /** Stops preparing if `error` shows that sessions do not keep statements. @returns whether to retry the call */

@@ -57,16 +57,13 @@ export class EffectClaims {
   /** Unless the key is claimed, the caller must roll back. @throws the driver's error */
   async begin(connection: PostgresConnection, key: string, waitMs: number): Promise<Claim | Refusal> {
     const readsPid = this.#mayReadPid;
-    const { isEnabled: wasPreparing, acceptsPipelines: wasPipelining } = this.#prepared;
+    const wasPreparing = this.#prepared.isEnabled;
     try {
       return await this.#beginAndClaim(connection, key, waitMs);
     } catch (error) {
       const isPidDenied = readsPid && sqlState(error) === PERMISSION_DENIED && String(error).includes('pg_backend_pid');
       if (isPidDenied) this.#mayReadPid = false;
-      const hasAdapted =
-        isPidDenied ||
-        (wasPreparing && this.#prepared.disableIfSessionChanged(error)) ||
-        (wasPipelining && this.#prepared.disablePipelinesIfRejected(error));
+      const hasAdapted = isPidDenied || (wasPreparing && this.#prepared.disableIfSessionChanged(error));
       if (!hasAdapted) throw error;
       await connection.rollback();
       return this.begin(connection, key, waitMs);
@@ -101,7 +98,8 @@ export class EffectClaims {
     // A value of 0 would disable the timeout.
     const lockTimeoutMs = Math.max(1, Math.ceil(waitMs));
     const timeoutMs = waitMs + CLAIM_QUERY_TIMEOUT_MARGIN_MS;
-    if (this.#prepared.canPipeline(connection, values)) {
+    // Code around `client.query` may add settings to each BEGIN, such as a tenant, and cannot see one in a pipeline.
+    if (this.#prepared.canPipelineDirectly(connection, values)) {
       const setUp = [
         { text: 'BEGIN', values: [] },
         { text: PIPELINED_CONFIGURE_SQL, values: [lockTimeoutMs] },
@@ -109,7 +107,7 @@ export class EffectClaims {
       return (await this.#prepared.pipeline(connection, setUp, { text, values }, timeoutMs)).rows[0];
     }
     await connection.query(
-      `${beginLongTransactionSql()} SELECT ${CONFIGURE_SQL}; SET LOCAL lock_timeout = ${lockTimeoutMs}`,
+      `${beginLongTransactionSql()} SELECT ${CONFIGURE_SQL}; SET LOCAL lock_timeout = ${lockTimeoutMs};`,
     );
     return (await connection.query(text, values, timeoutMs)).rows[0];
   }

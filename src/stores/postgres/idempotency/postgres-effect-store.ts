@@ -51,8 +51,7 @@ export class PostgresEffectStore implements EffectStore<PostgresClient> {
 
   async open(): Promise<void> {
     await this.#database.ensureMigrated();
-    // A wrapper of `client.query` may accept only SQL text, or add its own settings to each BEGIN.
-    this.#preparing ??= this.#database.enablePreparedStatements({ alwaysProbes: true });
+    this.#preparing ??= this.#database.enablePreparedStatements();
     await this.#preparing;
   }
 

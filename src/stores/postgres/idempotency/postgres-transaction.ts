@@ -6,7 +6,7 @@ import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js'
 import type { Clock } from '../../../ports/clock.js';
 import { rolledBackByHandlerError } from '../../../ports/effect-errors.js';
 import type { EffectTransaction } from '../../../ports/effect-store.js';
-import { createClientView } from '../database/client-view.js';
+import { LentProperties, createClientView } from '../database/client-view.js';
 import { attachLateChannels, detachLateChannels } from '../database/late-notifications.js';
 import { isRunningStatement, whenDrained } from '../database/pg-driver.js';
 import type { PostgresClient, PostgresResult, PostgresRow } from '../database/postgres-client.js';
@@ -45,6 +45,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
   readonly #joined: JoinedTransactions = new JoinedTransactions();
   readonly #settings: AccessSettings;
   readonly #lateStatements: LateStatements;
+  readonly #lentProperties: LentProperties;
   /** The statements of an aborted transaction are not late. They fail on its closed connection. */
   #state: 'open' | 'ended' | 'aborted' = 'open';
   #isCommitting = false;
@@ -56,7 +57,8 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
     this.#deps = deps;
     this.#settings = new AccessSettings(deps.hasStandardStrings);
     this.#lateStatements = new LateStatements(deps, this.#settings);
-    this.tx = createClientView(connection.client, (...args) => this.#query(args));
+    this.#lentProperties = new LentProperties(connection.client);
+    this.tx = createClientView(connection.client, (...args) => this.#query(args), this.#lentProperties);
   }
 
   /** Bound, because a user's wrapper cannot know this member and may call it with itself as `this`. */
@@ -112,7 +114,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
   #sendOwn(text: string, values: unknown[]): Promise<PostgresResult> {
     const { prepared } = this.#deps;
     const isPrepared = prepared?.isEnabled === true && !this.#mayLackStatements;
-    return isPrepared && prepared.canPipeline(this.#connection, values)
+    return isPrepared && prepared.canPipelineDirectly(this.#connection, values)
       ? prepared.pipeline(this.#connection, [], { text, values })
       : this.#connection.query(text, values);
   }
@@ -160,6 +162,7 @@ export class PostgresTransaction implements EffectTransaction<PostgresClient> {
   #beginToEnd(): void {
     if (this.#state === 'open') this.#state = 'ended';
     detachLateChannels(this.tx);
+    this.#lentProperties.takeAllBack();
   }
 
   /** Waits, because a shutdown stops the relay once the handlers have ended. The relay's slow poll makes up for a failure. */

@@ -35,6 +35,8 @@ export function valuesOf([statement, second]: QueryArguments): readonly unknown[
 
 /** Returns arguments that send `text` instead, and report its result in the same way. */
 export function withText([statement, ...rest]: QueryArguments, text: string): QueryArguments {
+  // A wrapper of the client may accept only SQL text.
+  if (typeof statement === 'string') return [text, ...rest.filter(isCallback)];
   const config = configOf(statement);
   if (!isCustomQuery(statement)) return [{ text, callback: config.callback }, ...rest.filter(isCallback)];
   // The caller listens to this very object.
