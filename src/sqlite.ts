@@ -33,7 +33,7 @@ import { systemProcessTable } from './system/process-table.js';
 import { withVolatilityCheck } from './stores/sqlite/database/volatility-check.js';
 import { consoleLogger } from './system/console-logger.js';
 import { systemClock } from './system/system-clock.js';
-import { txOfRunningCaller } from './system/transaction-run.js';
+import { isCallerFromTransaction, txOfRunningCaller } from './system/transaction-run.js';
 
 export { NO_ENTRY } from './core/records/metadata-rules.js';
 export type { SqliteStoreOptions } from './stores/sqlite/broker/sqlite-broker-options.js';
@@ -138,7 +138,7 @@ export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<S
     pathOrDatabase: options.database,
     logger: consoleLogger(),
     txOfRunningCaller,
-    isLeftBehindBy: () => txOfRunningCaller() === undefined,
+    isCallerFromTransaction,
   });
   return withVolatilityCheck(store, options);
 }

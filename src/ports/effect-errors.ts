@@ -7,7 +7,7 @@ export function rolledBackByHandlerError(storeName: string): PulseworkError {
   return new PulseworkError('STORE_FAILED', `store "${storeName}": ${rule}`);
 }
 
-/** For a running handler or step that uses a rolled-back `tx`. It would otherwise commit without that write. */
+/** For code that has kept a rolled-back `tx`. It would otherwise go on without its write. */
 export function keptTxError(storeName: string): PulseworkError {
   const rule =
     'this tx belongs to an earlier message or step, which was rolled back; do not keep tx, or a query library that wraps it';

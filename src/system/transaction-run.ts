@@ -23,3 +23,8 @@ export async function runWithTx<T>(tx: object, work: () => T): Promise<Awaited<T
 export function txOfRunningCaller(): object | undefined {
   return currentRun.getStore()?.tx;
 }
+
+/** False for a call that no handler or step with a `tx` has caused, such as that of an HTTP route or a shared timer. */
+export function isCallerFromTransaction(): boolean {
+  return currentRun.getStore() !== undefined;
+}

@@ -81,12 +81,14 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
   it.for(Object.entries(WRITES))('after a rollback, nothing is stored by %s', async ([, write]) => {
     const { begin, lines } = await openShop();
     const failed = await begin();
+    const writeBetween = await failed.leaveBehind(() => write(failed.tx));
+    const writeDuringNext = await failed.leaveBehind(() => write(failed.tx));
     await failed.rollback();
 
-    write(failed.tx);
+    await writeBetween();
     const next = await begin();
     add(next.tx, 'before');
-    write(failed.tx);
+    await writeDuringNext();
     add(next.tx, 'next');
     await next.commit();
 
@@ -96,14 +98,27 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
   it('a discarded write gets its result, and does not throw if it conflicts with a stored row', async () => {
     const { begin } = await openShop();
     const failed = await begin();
+    const writeLate = await failed.leaveBehind(() => [add(failed.tx, 'a').changes, add(failed.tx, 'b').changes]);
     await failed.rollback();
     const next = await begin();
     add(next.tx, 'a');
     await next.commit();
 
-    expect([add(failed.tx, 'a').changes, add(failed.tx, 'b').changes]).toEqual([0, 1]);
+    expect(await writeLate()).toEqual([0, 1]);
     expect(failed.tx.prepare('SELECT name FROM lines').all()).toMatchObject([{ name: 'a' }]);
   });
+
+  it.for(Object.entries(WRITES))(
+    'code outside every handler gets an error if it writes on a rolled-back tx with %s',
+    async ([, write]) => {
+      const { begin, lines } = await openShop();
+      const failed = await begin();
+      await failed.rollback();
+
+      expect(() => write(failed.tx)).toThrow('belongs to an earlier message');
+      expect(lines()).toEqual([]);
+    },
+  );
 
   it.for([`${INSERT} RETURNING name`, 'SELECT ?'])(
     'an unfinished iterator of "%s" ends with the rollback',
@@ -134,7 +149,7 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
     add(attempt.tx, 'a');
 
     expect(() => fail({ tx: attempt.tx, database })).toThrow(/refused|UNIQUE|full/);
-    add(attempt.tx, 'fee');
+    await runWithTx(attempt.tx, () => add(attempt.tx, 'fee'));
 
     await expect(attempt.commit()).rejects.toThrow('rolled back before its commit');
     await attempt.rollback();

@@ -7,7 +7,7 @@ export interface SqlCall {
   readonly control: TransactionControl | undefined;
   /** What the caller gets back: nothing, the number of changed rows, or rows. */
   readonly returns: 'nothing' | 'changes' | 'rows';
-  /** True only if the driver says that the statement writes nothing. */
+  /** True only if the statement is known to write nothing. */
   readonly isReadOnly: boolean;
   /** Returns the driver's result. */
   run(): unknown;
@@ -24,6 +24,7 @@ export interface ViewOwner {
 interface TextFacts {
   readonly control: TransactionControl | undefined;
   readonly hasReturning: boolean;
+  readonly isSelect: boolean;
 }
 
 type Method = (...args: unknown[]) => unknown;
@@ -39,6 +40,7 @@ const EXECUTIONS: ReadonlyMap<PropertyKey, Execution> = new Map<PropertyKey, Exe
 ]);
 
 const RETURNING_PATTERN = /\bRETURNING\b/i;
+const SELECT_PATTERN = /^\s*SELECT\b/i;
 
 export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): SqliteDatabase {
   const send = (facts: Omit<SqlCall, 'run' | 'runToEnd'>, run: () => unknown): unknown =>
@@ -49,9 +51,9 @@ export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): 
       const execution = EXECUTIONS.get(name);
       if (execution === undefined) return undefined;
       return (...args) => {
-        const isReadOnly = Reflect.get(statement, 'readonly') === true;
         const parameters = args.map(copyOf);
-        const { control, hasReturning } = factsOf(args);
+        const { control, hasReturning, isSelect } = factsOf(args);
+        const isReadOnly = isSelect || Reflect.get(statement, 'readonly') === true;
         const run = (): unknown => method.apply(statement, parameters);
         // libsql cannot close an iterator, and the unfinished one of a write would block every later commit.
         return send({ ...execution, control, isReadOnly }, hasReturning ? () => readToEnd(run()) : run);
@@ -95,7 +97,11 @@ export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): 
 }
 
 function factsOfText(sql: string): TextFacts {
-  return { control: transactionControlOf(sql), hasReturning: RETURNING_PATTERN.test(sql) };
+  return {
+    control: transactionControlOf(sql),
+    hasReturning: RETURNING_PATTERN.test(sql),
+    isSelect: SELECT_PATTERN.test(sql),
+  };
 }
 
 /** Behaves like `target`, but never reveals it or its database. @param databaseView undefined for that view itself */

@@ -15,8 +15,8 @@ export interface TransactionViewDependencies {
   readonly logger: Logger;
   /** The `tx` of the handler or step that makes the current call, while it is running. */
   readonly txOfRunningCaller: () => object | undefined;
-  /** Whether the current call comes from code that the handler or step of `tx` has left behind. */
-  readonly isLeftBehindBy: (tx: object) => boolean;
+  /** Whether a handler or step has caused the current call, even if it has ended since. */
+  readonly isCallerFromTransaction: () => boolean;
 }
 
 const viewByTx: WeakMap<object, TransactionView> = new WeakMap();
@@ -61,11 +61,12 @@ export class TransactionView implements ViewOwner {
       case 'open':
         return this.transaction.run(call, this);
       case 'committed':
-        // A shared timer may be writing for the running handler, whose rollback must then undo the write.
-        return this.#deps.isLeftBehindBy(this.tx) ? this.#sendLate(call) : this.#sendOnConnection(call);
+        return this.#deps.txOfRunningCaller() === undefined ? this.#sendLate(call) : this.#sendOnConnection(call);
       case 'rolled back':
         // A handler with another database would commit without this write.
         if ((this.#deps.txOfRunningCaller() ?? this.tx) !== this.tx) throw keptTxError(this.#deps.storeName);
+        // A route or a shared timer that has kept a statement would lose all its writes.
+        if (!call.isReadOnly && !this.#deps.isCallerFromTransaction()) throw keptTxError(this.#deps.storeName);
         return this.#discard(call);
     }
   }
