@@ -1,7 +1,8 @@
 // Answers a query by replaying the workflow's journal and then its pending events. No commands are performed.
+//
+// Neither the replay nor the answer can be cached. A handler may change the state or read an outside value unnoticed.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { endsWithin } from '../../core/base/waits.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
@@ -15,24 +16,9 @@ import type { WorkflowRecords } from '../records/workflow-records.js';
 import { findMissingUpdate } from '../releases/added-updates.js';
 import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
 import type { Execution } from '../replay/execution.js';
-import { nextDeadlineMs } from './commands/workflow-timeout.js';
 import { applyEventsToNextRun, applyPendingEvents, replaySnapshot, type DryRunDependencies } from './dry-replay.js';
-import { fingerprintOfRun, repeatAnswer, type QueryAnswer, type QueryCache } from './query-cache.js';
 
-export type QueryDependencies = HandoverDependencies &
-  DryRunDependencies & {
-    readonly records: WorkflowRecords;
-    /** A command that answers one query has none. */
-    readonly queryCache?: QueryCache | undefined;
-  };
-
-type StoredQueryCall = QueryCall & Pick<QueryRequest, 'isDeclared'>;
-
-interface Replay {
-  readonly execution: Execution;
-  /** Until this time, another replay of the same snapshot gives the same state. */
-  readonly stableUntilMs: number;
-}
+export type QueryDependencies = HandoverDependencies & DryRunDependencies & { readonly records: WorkflowRecords };
 
 /** Only a worker of another release can answer. */
 export class MissingReleaseError extends WorkflowError {}
@@ -45,34 +31,10 @@ export async function runQuery(machine: QueryDependencies, call: QueryCall): Pro
 /** Returns the answer in its stored form, and the definition that gave it. */
 export async function computeStoredQueryAnswer(
   machine: QueryDependencies,
-  call: StoredQueryCall,
+  call: QueryCall & Pick<QueryRequest, 'isDeclared'>,
   records: WorkflowRecords = machine.records.quiet,
 ): Promise<{ readonly workflow: DeclaredWorkflow; readonly value: unknown }> {
-  const { execution, value } =
-    (await answerFromCache(machine, call, records)) ?? (await answerByReplay(machine, call, records));
-  return { workflow: execution.workflow, value };
-}
-
-async function answerFromCache(
-  { queryCache, clock }: QueryDependencies,
-  call: QueryCall,
-  records: WorkflowRecords,
-): Promise<QueryAnswer | undefined> {
-  const cached = queryCache?.get(call, clock.now());
-  if (cached === undefined) return undefined;
-  const snapshot = await records.runs.read(call.key, { selectsEntry: () => false });
-  if (snapshot === undefined || fingerprintOfRun(snapshot) !== cached.runFingerprint) return undefined;
-  const input = await parseQueryInput(cached.execution.workflow, call);
-  return clock.now() < cached.expiresMs ? repeatAnswer(cached, call.name, input) : undefined;
-}
-
-async function answerByReplay(
-  machine: QueryDependencies,
-  call: StoredQueryCall,
-  records: WorkflowRecords,
-): Promise<QueryAnswer> {
-  const { key, name } = call;
-  machine.queryCache?.delete(call);
+  const { key, name, timeoutMs = Infinity } = call;
   const snapshot = await records.runs.read(key);
   const about = { workflow: key };
   if (snapshot === undefined) throw workflowNotFoundError(key);
@@ -83,7 +45,7 @@ async function answerByReplay(
   }
   await requireRelease(workflow, snapshot, machine);
   const storedRunInput = await parseQueryInput(workflow, call);
-  const { execution, stableUntilMs } = await replayForQuery(workflow, snapshot, name, machine);
+  const execution = await replayForQuery(workflow, snapshot, name, machine);
   const input = execution.workflow === workflow ? storedRunInput : await parseQueryInput(execution.workflow, call);
   const answer: ((input: unknown) => unknown) | undefined = execution.queryHandlers.get(name);
   if (answer === undefined) {
@@ -92,33 +54,14 @@ async function answerByReplay(
     const isOfNewerRelease = call.isDeclared === true && !Object.hasOwn(workflow.options.queries ?? {}, name);
     throw new (isOfNewerRelease ? MissingReleaseError : WorkflowError)('WORKFLOW_NOT_FOUND', message, about);
   }
-  const { value, isImmediate } = await callHandler(() => answer(input), call, machine);
-  // A handler that awaits something may keep it in the workflow's state, and a later query must ask for it again.
-  if (isImmediate) {
-    machine.queryCache?.put(call, snapshot, { execution, value }, { nowMs: machine.clock.now(), stableUntilMs });
-  }
-  return { execution, value };
-}
-
-/** @returns the answer in its stored form, and whether the handler has returned it without a promise */
-async function callHandler(
-  handler: () => unknown,
-  call: QueryCall,
-  { clock }: QueryDependencies,
-): Promise<{ readonly value: unknown; readonly isImmediate: boolean }> {
-  const { key, name, timeoutMs = Infinity } = call;
-  const answering = (async () => {
-    const returned = handler();
-    const answer = await returned;
-    return { value: toStoredValue(answer, 'it'), isImmediate: Object.is(answer, returned) };
-  })();
+  const answering = (async () => toStoredValue(await answer(input), 'it'))();
   // The replay goes no further, so a handler that awaits an open operation of the workflow never returns.
-  if (!(await endsWithin(clock, Promise.allSettled([answering]), timeoutMs))) {
+  if (!(await endsWithin(machine.clock, Promise.allSettled([answering]), timeoutMs))) {
     const message = `query ${JSON.stringify(name)} of workflow ${describeKey(key)} had no answer within ${timeoutMs} ms; its handler must not wait for the workflow's operations`;
     throw new PulseworkError('CALL_TIMED_OUT', message);
   }
   try {
-    return await answering;
+    return { workflow: execution.workflow, value: await answering };
   } catch (error) {
     throw queryError(call, `cannot be answered: ${toError(error).message}`, { cause: error });
   }
@@ -136,7 +79,7 @@ async function replayForQuery(
   snapshot: WorkflowSnapshot,
   name: string,
   deps: DryRunDependencies,
-): Promise<Replay> {
+): Promise<Execution> {
   const { record } = snapshot;
   // The replay would repeat the call outside a step, only to fail with the same error, or could crash this worker too.
   if (retryHoldOf(record) !== undefined || isBlockedForCrashes(record)) {
@@ -144,8 +87,6 @@ async function replayForQuery(
   }
   const { execution, inbox } = await replaySnapshot(workflow, snapshot, deps, deps.clock.now());
   if (execution.problem !== undefined) throw execution.problem;
-  const recordedCount = execution.entries;
-  const unreadCount = inbox.items.length;
   await applyPendingEvents(execution, inbox, deps);
   let answering = execution;
   let run = await applyEventsToNextRun(execution, inbox, deps);
@@ -153,10 +94,7 @@ async function replayForQuery(
     if (run.queryHandlers.has(name)) answering = run;
     run = await applyEventsToNextRun(run, inbox, deps);
   }
-  // The code receives pending work at the present time, which differs for each query.
-  const hasAdvanced = execution.entries !== recordedCount || inbox.items.length !== unreadCount;
-  if (hasAdvanced) return { execution: answering, stableUntilMs: -Infinity };
-  return { execution, stableUntilMs: hasEnded(record.status) ? Infinity : nextDeadlineMs(execution) };
+  return answering;
 }
 
 async function requireRelease(

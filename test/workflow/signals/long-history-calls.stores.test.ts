@@ -1,4 +1,4 @@
-// A client's queries and updates leave a long history unparsed. The codec counts the entries that they decode.
+// A client's updates leave a long history unparsed. The codec counts the entries that they decode.
 import { Runtime } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { Workflows, defineWorkflow } from 'pulsework/workflow';
@@ -42,8 +42,9 @@ for (const hasCodec of [false, true]) {
       expect([await handle.update('add', 1), await sum(), await sum()]).toEqual([6, 6, 6]);
       decodeCount = 0;
 
-      expect([await handle.update('add', 5, { updateId: 'early' }), await sum()]).toEqual([5, 6]);
+      expect(await handle.update('add', 5, { updateId: 'early' })).toBe(5);
       expect(decodeCount).toBeLessThan(STEPS);
+      expect(await sum()).toBe(6);
       expect([await handle.update('add', 1), await sum()]).toEqual([7, 7]);
     } finally {
       await runtime.close();

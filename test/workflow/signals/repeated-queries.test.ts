@@ -1,4 +1,4 @@
-// A repeated query skips the replay of a long history, and still gives the answer that a replay would give.
+// Each query has a replay of its own, also after a long history. No answer depends on an earlier query.
 import { minutes, seconds } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -10,14 +10,12 @@ async function startLongRun(
   code: (flow: ExtendedFlow, input: unknown) => unknown,
   options: { timeoutMs?: number } = {},
 ) {
-  let replayCount = 0;
   const job = defineWorkflow({
     name: 'job',
     version: 1,
     input: z.any(),
     ...options,
     async run(flow: ExtendedFlow, input: unknown) {
-      replayCount += 1;
       await flow.all(Array.from({ length: 120 }, (_, index) => flow.step(`row ${index}`, () => index)));
       await code(flow, input);
       await flow.signal('end');
@@ -32,17 +30,16 @@ async function startLongRun(
     while (answers.length < count) answers.push(await ask(name));
     return answers;
   };
-  return { ...worker, ask, askTimes, replayCount: () => replayCount };
+  return { ...worker, ask, askTimes };
 }
 
-it('replays once for a repeated query, and again after each signal', async () => {
-  const { askTimes, workflows, fleet, replayCount } = await startLongRun((flow) => {
+it('a repeated query shows each signal', async () => {
+  const { askTimes, workflows, fleet } = await startLongRun((flow) => {
     let count = 0;
     flow.query('count', () => count);
     flow.onSignal('add', () => void (count += 1));
   });
-  const before = replayCount();
-  expect([await askTimes(5, 'count'), replayCount() - before]).toEqual([[0, 0, 0, 0, 0], 1]);
+  expect(await askTimes(2, 'count')).toEqual([0, 0]);
 
   await workflows.signal('job', 'a', 'add');
   expect(await askTimes(2, 'count')).toEqual([1, 1]);
@@ -105,17 +102,38 @@ it('a query that reads an outside value sees each change', async () => {
   expect(answers).toEqual([1, 1, 1, 1, 2, 2, 1, 1]);
 });
 
-it('an outside value that a query saves in the state is read again after a minute', async () => {
-  let price = 1;
-  const { ask, fleet } = await startLongRun((flow) => {
+it('an outside value that a query saves in the state affects no later answer', async () => {
+  let price = 0;
+  const { ask } = await startLongRun((flow) => {
     let saved: number | undefined;
     flow.query('price', () => (saved ??= price));
   });
-  await ask('price');
-  price = 2;
-  await fleet.advanceBy(minutes(1));
+  const answers: unknown[] = [];
+  for (price of [1, 2, 3]) answers.push(await ask('price'));
 
-  expect(await ask('price')).toBe(2);
+  expect(answers).toEqual([1, 2, 3]);
+});
+
+it('a query that changes state because of an outside value affects no later answer', async () => {
+  let isHoliday = false;
+  const { ask } = await startLongRun((flow) => {
+    let openDays = ['Monday', 'Tuesday'];
+    flow.query('is open', () => {
+      if (isHoliday) openDays = [];
+      return openDays.length > 0;
+    });
+  });
+  const answers: unknown[] = [];
+  for (isHoliday of [true, true, false]) answers.push(await ask('is open'));
+
+  expect(answers).toEqual([false, false, true]);
+});
+
+it('a query calls its handler once', async () => {
+  let callCount = 0;
+  const { askTimes } = await startLongRun((flow) => flow.query('calls', () => (callCount += 1)));
+
+  expect(await askTimes(3, 'calls')).toEqual([1, 2, 3]);
 });
 
 it('shows a timeout that no worker has recorded', async () => {

@@ -17,13 +17,6 @@ export interface CachedExecution {
   readonly known: KnownWorkflow;
 }
 
-export function isCheapToReplay(
-  execution: Execution,
-  minJournalEntries: number = MIN_JOURNAL_ENTRIES_TO_CACHE,
-): boolean {
-  return execution.entries < minJournalEntries && execution.bytes < MIN_BYTES_TO_CACHE;
-}
-
 export class ExecutionCache {
   readonly #entries: LRUCache<string, CachedExecution>;
   readonly #minJournalEntries: number;
@@ -35,7 +28,8 @@ export class ExecutionCache {
 
   /** @param writeVersion the version of the write that released the lease */
   put(key: WorkflowKey, execution: Execution, writeVersion: number): void {
-    if (isCheapToReplay(execution, this.#minJournalEntries)) return;
+    const isCheap = execution.entries < this.#minJournalEntries && execution.bytes < MIN_BYTES_TO_CACHE;
+    if (isCheap) return;
     const known = { seed: execution.record.seed, writeVersion };
     this.#entries.set(workflowKeyString(key), { execution, known }, { size: Math.max(1, execution.bytes) });
   }
