@@ -661,9 +661,9 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     expect((await cli(['provision'])).stdout).toMatch(/created +subscription/);
     expect((await cli(['provision'])).stdout).not.toMatch(/created +(topic|subscription)/);
     expect((await cli(['doctor'])).stdout).not.toMatch(/not permanently|error /);
-    await cli(['publish', scalable.name], '"first"');
+    expect(await cli(['publish', scalable.name], '"first"')).toMatchObject({ code: 0 });
     await scalable.merge();
-    await cli(['publish', scalable.name], '"second"');
+    expect(await cli(['publish', scalable.name], '"second"')).toMatchObject({ code: 0 });
     const { stdout } = await cli(['tail', scalable.name, '--from', 'earliest', '--no-follow']);
     expect(stdout).toContain('first');
     expect(stdout).toContain('second');
