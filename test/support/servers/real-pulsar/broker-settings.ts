@@ -13,6 +13,8 @@ export interface ProxyPorts {
 }
 
 export interface BrokerSettingsOptions {
+  /** @default '4.0.7' */
+  readonly version?: '4.0.7' | '3.3.5' | undefined;
   /** Enables transactions until the next restart; see `RealPulsar.restart`. @default false */
   readonly transactions?: boolean | undefined;
   /** Any other key of `standalone.conf` (TLS, authentication, limits); also overrides what is set here. */
@@ -27,6 +29,7 @@ export function brokerSettings(ports: BrokerPorts, options: BrokerSettingsOption
     ...BASE,
     ...listeners(ports),
     transactionCoordinatorEnabled: options.transactions ?? false,
+    ...(options.version !== '3.3.5' && SERIAL_SNAPSHOT_RECOVERY),
     ...options.settings,
   };
   return Object.entries(settings)
@@ -60,6 +63,13 @@ const BASE = {
   forceDeleteNamespaceAllowed: true,
   forceDeleteTenantAllowed: true,
 };
+
+/**
+ * In Pulsar 4.0.7, the topics of a namespace read their transaction snapshots from one reader, without a lock. If two
+ * load at once, one can wait 30 s for a snapshot that the other has taken. Pulsar 3.3 runs other work on the same
+ * threads, so a single one can deadlock there.
+ */
+const SERIAL_SNAPSHOT_RECOVERY = { numTransactionReplayThreadPoolSize: 1 };
 
 function listeners(ports: BrokerPorts): Record<string, string | number> {
   const plain = { brokerServicePort: ports.broker, webServicePort: ports.web };

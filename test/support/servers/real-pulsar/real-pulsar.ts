@@ -10,8 +10,6 @@ import { freePorts } from './free-ports.js';
 import { PulsarAdmin } from './pulsar-admin.js';
 
 export interface PulsarOptions extends BrokerSettingsOptions {
-  /** @default '4.0.7' */
-  readonly version?: '4.0.7' | '3.3.5' | undefined;
   /** The number of proxies that can run at once; see `faulty-proxy.ts`. @default 12 */
   readonly proxies?: number | undefined;
   /** The limit for the heap, and separately for direct memory. @default 768 */
