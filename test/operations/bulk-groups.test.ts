@@ -3,6 +3,7 @@ import { poison, seconds } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { sleep } from '../../src/core/base/waits.js';
+import { previewBulkAction } from '../../src/dashboard/routes/bulk-preview.js';
 import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
 import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
@@ -60,6 +61,26 @@ it('selects and cancels a hundred workflows in the time of fewer than a hundred 
   const { completed, tookMs } = await fleet.run(cancelAll());
 
   expect([completed, await cancelledIds()]).toEqual([100, jobs]);
+  expect(tookMs).toBeLessThan(60);
+});
+
+it('previews the delays of a hundred workflows in the time of fewer than a hundred store calls', async () => {
+  const { fleet, hooks, operations } = await startJobs(100);
+  await fleet.workflows.resumeType('job');
+  const { records } = await operations.search({ name: 'job', limit: 100 });
+  const pausedId = records[40]?.id ?? '';
+  await fleet.workflows.pause('job', pausedId);
+  await fleet.advanceBy(seconds(10));
+  hooks.onCall = () => sleep(fleet.clock, 1);
+  const preview = async () => {
+    const startedMs = fleet.clock.now();
+    const { workflows } = await previewBulkAction(operations, 'cancel', { name: 'job' });
+    return { delays: workflows.map(({ id, delay }) => [id, delay]), tookMs: fleet.clock.now() - startedMs };
+  };
+
+  const { delays, tookMs } = await fleet.run(preview());
+
+  expect(delays).toEqual(records.map(({ id }) => [id, id === pausedId ? 'paused' : undefined]));
   expect(tookMs).toBeLessThan(60);
 });
 

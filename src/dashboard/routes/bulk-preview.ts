@@ -2,6 +2,7 @@
 import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import type { BulkAction } from '../../operations/workflows/bulk-actions.js';
 import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
+import { mapInGroups } from '../../operations/workflows/bulk-groups.js';
 import {
   selectWorkflows,
   type SelectedWorkflow,
@@ -14,8 +15,10 @@ import { stuckStepsOf } from '../../workflow/records/stuck-commands.js';
 /** Why a stored request has no effect yet. */
 export type Delay = 'paused' | 'type-paused' | 'blocked' | 'stuck';
 
+type PreviewedWorkflow = SelectedWorkflow & { readonly delay?: Delay | undefined };
+
 export interface BulkPreview extends WorkflowSelection {
-  readonly workflows: readonly (SelectedWorkflow & { readonly delay?: Delay | undefined })[];
+  readonly workflows: readonly PreviewedWorkflow[];
 }
 
 export async function previewBulkAction(
@@ -25,13 +28,12 @@ export async function previewBulkAction(
 ): Promise<BulkPreview> {
   const selection = await selectWorkflows(operations, action, filter);
   const pausedTypes = await operations.listPausedTypes();
-  const workflows: BulkPreview['workflows'][number][] = [];
-  for (const workflow of selection.workflows) {
-    const delay = pausedTypes.includes(workflow.name)
-      ? 'type-paused'
-      : await findOwnDelay(operations, action, workflow);
-    workflows.push({ ...workflow, delay });
-  }
+  const addDelay = async (workflow: SelectedWorkflow): Promise<PreviewedWorkflow> => ({
+    ...workflow,
+    delay: pausedTypes.includes(workflow.name) ? 'type-paused' : await findOwnDelay(operations, action, workflow),
+  });
+  const workflows: PreviewedWorkflow[] = [];
+  for await (const group of mapInGroups(operations, selection.workflows, addDelay)) workflows.push(...group);
   return { ...selection, workflows };
 }
 
