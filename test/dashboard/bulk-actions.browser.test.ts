@@ -69,7 +69,9 @@ test('a bulk retry leaves out a paused workflow, also one that is paused while t
   await workflows.pause('purchase', 'w-1');
   await click(page, 'Retry 2 workflows');
 
-  expect(await toastOf(page)).toMatch(/^Retry requested for 1 workflow\. Skipped 1: .*"w-1".* because it is paused/);
+  expect(await toastOf(page)).toMatch(
+    /^Retry requested for 1 workflow\. Skipped 1: .*"w-1" is paused, and a retry does not end a pause/,
+  );
   await expect.poll(() => shipments.slice(3)).toEqual(['w-2']);
 });
 
