@@ -119,7 +119,7 @@ function statusCell(row: ListedWorkflow): VNode {
   return (
     <div class="workflow-badges">
       <RunBadges workflow={row} />
-      {row.hasCancellation && <Badge tone="info">cancellation pending</Badge>}
+      {row.cancellation !== undefined && <Badge tone="info">cancellation pending</Badge>}
       {row.hasPendingResume && <Badge tone="info">resume pending</Badge>}
     </div>
   );

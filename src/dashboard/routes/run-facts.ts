@@ -14,20 +14,18 @@ import { canRetryStuckRun } from '../../workflow/rerun/stuck-retry.js';
 import { postRoute, type Route } from '../route.js';
 import { previewText } from '../value-preview.js';
 import { parseJsonValue } from './workflow-changes.js';
-import type { RunFacts, WorkflowRow } from './workflow-views.js';
+import type { RunFacts, RunRequests, WorkflowRow } from './workflow-views.js';
 
 /** An outage can hold every item of a map. */
 const MAX_STUCK_STEPS_SHOWN = 20;
 const QUERY_TIMEOUT_MS = seconds(10);
 
-type Requests = Pick<RunFacts, 'isPaused' | 'hasPendingResume' | 'cancellation'>;
-
-const NO_REQUESTS: Requests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
+const NO_REQUESTS: RunRequests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
   return {
     ...(await failureOf(operations, record)),
-    ...((await readRequests(operations, record).catch(ignoreDamagedOrUnreadable)) ?? NO_REQUESTS),
+    ...(await readRequests(operations, record)),
     isTypePaused: await operations.isTypePaused(record.name),
     queries: operations.queryNamesOf(record),
     startMessage: startMessageOf(record),
@@ -35,11 +33,11 @@ export async function runFactsOf(operations: WorkflowOperations, record: Workflo
   };
 }
 
-async function readRequests(operations: WorkflowOperations, record: WorkflowRecord): Promise<Requests> {
+export async function readRequests(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunRequests> {
   if (hasEnded(record.status)) return NO_REQUESTS;
-  const inbox = await operations.inboxOf(record);
-  const requests = { isPaused: hasOpenPause(inbox), hasPendingResume: inbox.some(({ kind }) => kind === 'resume') };
-  if (inbox.some(({ kind }) => kind === 'cancel')) return { ...requests, cancellation: 'unread' };
+  const unread = (await operations.unreadRequestsOf(record).catch(ignoreDamagedOrUnreadable)) ?? [];
+  const requests = { isPaused: hasOpenPause(unread), hasPendingResume: unread.some(({ kind }) => kind === 'resume') };
+  if (unread.some(({ kind }) => kind === 'cancel')) return { ...requests, cancellation: 'unread' };
   const isCancelled = await operations.hasCancellation(record).catch(ignoreDamagedOrUnreadable);
   return { ...requests, cancellation: isCancelled ? 'read' : undefined };
 }

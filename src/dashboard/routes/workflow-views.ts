@@ -34,22 +34,22 @@ export interface WorkflowRow extends Pick<WorkflowRecord, 'name' | 'id' | 'statu
   readonly hasFailingStep?: true | undefined;
 }
 
-export interface ListedWorkflow extends WorkflowRow, Pick<RunFacts, 'isPaused' | 'isTypePaused' | 'hasPendingResume'> {
-  /** Whether an unfinished workflow was cancelled or has timed out. */
-  readonly hasCancellation: boolean;
-}
+export interface ListedWorkflow extends WorkflowRow, RunRequests, Pick<RunFacts, 'isTypePaused'> {}
 
 export interface WorkflowList extends Omit<WorkflowPage, 'records'> {
   readonly rows: readonly ListedWorkflow[];
 }
 
-export interface RunFacts {
+export interface RunRequests {
   /** Whether this workflow has a pause of its own, as opposed to one of its type. */
   readonly isPaused: boolean;
-  readonly isTypePaused: boolean;
   readonly hasPendingResume: boolean;
   /** Of a workflow that has not ended. A timeout counts as a cancellation that the workflow has read. */
   readonly cancellation: 'unread' | 'read' | undefined;
+}
+
+export interface RunFacts extends RunRequests {
+  readonly isTypePaused: boolean;
   /** Suggestions for a query's name. */
   readonly queries: readonly string[];
   readonly startMessage: StartMessage | undefined;

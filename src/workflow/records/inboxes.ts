@@ -1,4 +1,5 @@
 // Adds events to the inboxes of workflows, and reads them.
+import { ENGINE_SIGNAL_NAMES } from '../../core/records/engine-signals.js';
 import type { InboxEvent, WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 import { createOperatorEvent, decodeEvent, type InboxItem, type OperatorCommand } from './inbox-item.js';
 import type { StoreCalls } from './store-calls.js';
@@ -6,6 +7,16 @@ import { createSeenIdEvent } from './waiting-starts.js';
 
 /** The store searches a larger inbox itself, which also costs it a search of the journal. */
 const MAX_SEARCHED_INBOX_BYTES = 2 ** 20;
+
+type EventPattern = Pick<WorkflowEvent, 'kind' | 'name'>;
+
+/** An unpause is stored as a resume. */
+const CONTROL_PATTERNS: readonly EventPattern[] = [
+  { kind: 'cancel' },
+  { kind: 'resume' },
+  { kind: 'signal', name: ENGINE_SIGNAL_NAMES.earlyCancel },
+  { kind: 'signal', name: ENGINE_SIGNAL_NAMES.pause },
+];
 
 export type AppendAnswer = Awaited<ReturnType<WorkflowStore['append']>>;
 
@@ -56,13 +67,31 @@ export class Inboxes {
     return (await this.readRequests(key, kind)).length > 0;
   }
 
-  /** Loads no other events, so it also works for an inbox that is too large to load. */
   async readRequests(key: WorkflowKey, kind: 'cancel' | 'terminate' | 'resume'): Promise<readonly InboxEvent[]> {
+    return (await this.#search(key, [{ kind }])).filter((event) => decodeEvent(event).kind === kind);
+  }
+
+  /** The unread pauses, unpauses, resumes and cancellations. */
+  readControls(key: WorkflowKey): Promise<readonly InboxEvent[]> {
+    return this.#search(key, CONTROL_PATTERNS);
+  }
+
+  /** Loads no other events, so it also works for an inbox that is too large to load. */
+  async #search(key: WorkflowKey, patterns: readonly EventPattern[]): Promise<readonly InboxEvent[]> {
     const events = await this.#calls.read('reading workflow events', async ({ plain }) => {
       const snapshot = await plain.read(key, { maxJournalBytes: 0, maxInboxBytes: MAX_SEARCHED_INBOX_BYTES });
       if (snapshot?.omittedInboxBytes === undefined) return snapshot?.inbox;
-      return (await plain.read(key, { matching: [{ contains: `"kind":"${kind}"` }] }))?.inbox;
+      const matching = patterns.map((pattern) => ({ contains: storedTextOf(pattern) }));
+      return (await plain.read(key, { matching }))?.inbox;
     });
-    return events?.filter((event) => event.kind === kind && decodeEvent(event).kind === kind) ?? [];
+    return events?.filter((event) => patterns.some((pattern) => matches(event, pattern))) ?? [];
   }
+}
+
+function storedTextOf({ kind, name }: EventPattern): string {
+  return name === undefined ? `"kind":"${kind}"` : `"name":${JSON.stringify(name)}`;
+}
+
+function matches(event: WorkflowEvent, { kind, name }: EventPattern): boolean {
+  return event.kind === kind && (name === undefined || event.name === name);
 }
