@@ -8,7 +8,9 @@ type Parse = (text: string) => Settings;
 /** An empty line, a comment, or a name without a value. */
 const HARMLESS_LINE_PATTERN = /^\s*(export\s+)?[\w.-]*\s*(#|$)/;
 const NAME_AND_COLON_PATTERN = /^\s*(export\s+)?[\w.-]+:$/;
-const PROBE_NAME = 'pulsework.probe';
+/** dotenv takes such a quote for an escaped one, if any later line can close the value. */
+const BACKSLASH_AND_QUOTE_PATTERN = /^[^=]*=\s*(['"`]).*\\\1\s*(#.*)?$/;
+const PROBE_PREFIX = 'pulsework.line-';
 
 /**
  * Returns no settings if the file does not exist.
@@ -21,31 +23,32 @@ export async function readEnvFile(path: string, warn: (message: string) => void)
   const text = requireText(bytes, path);
   const { parse } = await import('dotenv');
   const lines = text.split('\n');
-  endEmptyValues(lines, parse);
+  const continuesValue = findContinuations(lines, parse);
   for (const [index, line] of lines.entries()) {
-    if (!isIgnored(lines, index, parse)) continue;
+    if (continuesValue[index] === true) continue;
     const place = `${path}, line ${index + 1}`;
-    // UTF-8 that was appended to a UTF-16 file decodes without an error, but has no ASCII left.
-    if (declaredEncoding(bytes) !== 'utf-8' && !/\p{ASCII}/u.test(line)) {
-      throw new Error(`${place} has another encoding; write it again, and save the file as UTF-8`);
+    if (continuesValue[index + 1] === true && BACKSLASH_AND_QUOTE_PATTERN.test(line)) {
+      throw new Error(`${place}: the value would include the next lines; remove the backslash before its last quote`);
     }
-    warn(`${place}: ignored; expected NAME=value, or a comment that starts with #`);
+    // dotenv takes the line after `Name:` for its value, and so loses that setting, unless a space follows the colon.
+    if (NAME_AND_COLON_PATTERN.test(line)) lines[index] = `${line} `;
+    else if (isIgnored(line, parse)) {
+      // UTF-8 that was appended to a UTF-16 file decodes without an error, but has no ASCII left.
+      if (declaredEncoding(bytes) !== 'utf-8' && !/\p{ASCII}/u.test(line)) {
+        throw new Error(`${place} has another encoding; write it again, and save the file as UTF-8`);
+      }
+      warn(`${place}: ignored; expected NAME=value, or a comment that starts with #`);
+    }
   }
   return parse(lines.join('\n'));
 }
 
-/** dotenv takes the line after `Name:` for its value, and so loses that setting, unless a space follows the colon. */
-function endEmptyValues(lines: string[], parse: Parse): void {
-  for (const [index, line] of lines.entries()) {
-    if (!NAME_AND_COLON_PATTERN.test(line)) continue;
-    const isInQuotedValue = !(PROBE_NAME in parse(lines.with(index, `${PROBE_NAME}=`).join('\n')));
-    if (!isInQuotedValue) lines[index] = `${line} `;
-  }
+/** Tells for each line whether it begins inside a quoted value. dotenv finds no setting that is inserted there. */
+function findContinuations(lines: readonly string[], parse: Parse): boolean[] {
+  const found = parse(lines.map((line, index) => `\n${PROBE_PREFIX}${index}=1\n${line}`).join('\n'));
+  return lines.map((_, index) => !Object.hasOwn(found, `${PROBE_PREFIX}${index}`));
 }
 
-/** Whether a line is neither a setting nor a part of a value that spans lines. */
-function isIgnored(lines: readonly string[], index: number, parse: Parse): boolean {
-  const line = lines[index] ?? '';
-  if (HARMLESS_LINE_PATTERN.test(line) || Object.keys(parse(line)).length > 0) return false;
-  return JSON.stringify(parse(lines.with(index, '').join('\n'))) === JSON.stringify(parse(lines.join('\n')));
+function isIgnored(line: string, parse: Parse): boolean {
+  return !HARMLESS_LINE_PATTERN.test(line) && Object.keys(parse(line)).length === 0;
 }

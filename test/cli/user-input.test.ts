@@ -69,6 +69,22 @@ describe('a .env file', () => {
     },
   );
 
+  it.each([
+    ['a password', "A='C:\\data\\'\nB=staging\nC='#secret'"],
+    ['an apostrophe', "A='C:\\data\\' # logs\nB=staging\n# the workers'"],
+    ['a value on several lines', 'A="C:\\data\\"\nB=staging\nC="\nsecret\n"'],
+  ])('is rejected if a path with a backslash would take in the settings up to %s', async (_, text) => {
+    const path = saved('.env', `# Paths\n${text}\n`);
+
+    await expect(readEnvFile(path, failOnWarning)).rejects.toThrow(/\.env, line 2: .* remove the backslash/);
+  });
+
+  it('may contain a value whose first line ends with another kind of quote', async () => {
+    const json = '{"size": "5\\"\n, "b": 1}';
+
+    expect(await readEnvFile(saved('.env', `A='${json}'\nB=1`), failOnWarning)).toEqual({ A: json, B: '1' });
+  });
+
   it('keeps the setting after a name that ends its line with a colon', async () => {
     const text = 'Pulsar:\nBroker:\nA=1\nB="Pulsar:\nPulsar:\n  url: x"\n';
 
