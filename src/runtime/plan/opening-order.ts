@@ -11,7 +11,7 @@ export function prerequisitesOf(plan: HandlerPlan, earlier: readonly HandlerPlan
   return earlier.filter(
     (other) =>
       other === firstExclusive ||
-      matchesSourceOf(plan, other) ||
+      matchesTopicOf(plan, other) ||
       declaresOtherSchema(plan, other) ||
       declaresOtherSchema(other, plan),
   );
@@ -21,9 +21,10 @@ function isExclusive({ spec, isBroadcast }: HandlerPlan): boolean {
   return spec.type === 'exclusive' && !isBroadcast;
 }
 
-/** A subscription creates its topic. A pattern that opens before it may take a minute to find that topic. */
-function matchesSourceOf({ spec }: HandlerPlan, other: HandlerPlan): boolean {
-  return spec.pattern !== undefined && other.spec.topics.some((topic) => subscribesTo(spec, topic));
+/** A start creates a handler's sources, and outputs with a schema. An earlier pattern may take a minute to find them. */
+function matchesTopicOf({ spec }: HandlerPlan, other: HandlerPlan): boolean {
+  if (spec.pattern === undefined) return false;
+  return [...other.spec.topics, ...other.outputCodecs.keys()].some((topic) => subscribesTo(spec, topic));
 }
 
 /** The first client of a topic decides its schema. A consumer without one keeps others from registering theirs. */
@@ -37,9 +38,10 @@ function declaresOtherSchema(plan: HandlerPlan, other: HandlerPlan): boolean {
   return false;
 }
 
+/** A consumer declares a schema only if all its sources share it, so the codecs of its other sources count too. */
 function codecsFor(topic: string, { spec, readers, patternReader, outputCodecs }: HandlerPlan): Codec[] {
-  const reader = subscribesTo(spec, topic) ? (readers.get(topic) ?? patternReader) : undefined;
-  return [reader?.codec, outputCodecs.get(topic)].filter((codec) => codec !== undefined);
+  const reading = subscribesTo(spec, topic) ? [...readers.values(), patternReader] : [];
+  return [...reading.map((reader) => reader?.codec), outputCodecs.get(topic)].filter((codec) => codec !== undefined);
 }
 
 function identityOf({ pulsar }: Codec): string | undefined {

@@ -129,6 +129,34 @@ it('a handler without a schema waits for an earlier one that registers the schem
   await starting;
 });
 
+it('a handler whose sources have different schemas waits for an earlier one that registers one of them', async () => {
+  const { transport, openInRounds } = gatedBroker();
+  const notes = topic('notes', { codec: stringCodec });
+  const handlers = [
+    handler('typed', { source: notes }),
+    handler('alike', { source: notes }),
+    handler('mixed', { source: [notes, topic('orders')] }),
+  ];
+  const starting = world.start({ transport, handlers });
+
+  expect(await openInRounds()).toEqual([['typed', 'alike'], ['mixed']]);
+  await starting;
+});
+
+it('a handler with a pattern waits for an earlier one whose check of an output may create a matching topic', async () => {
+  const { transport, openInRounds } = gatedBroker();
+  const codec = stringCodec;
+  const handlers = [
+    handler('route', { publishes: [topic('orders-eu', { codec })] }),
+    handler('unrelated'),
+    handler('audit', { source: { pattern: /orders-.+/ }, codec, initialPosition: 'latest' }),
+  ];
+  const starting = world.start({ transport, handlers });
+
+  expect(await openInRounds()).toEqual([['route', 'unrelated'], ['audit']]);
+  await starting;
+});
+
 it('a handler with a pattern waits for an earlier one that may create a matching topic', async () => {
   const { transport, openInRounds } = gatedBroker();
   const audit = handler('audit', { source: { pattern: /orders-.+/ } });
