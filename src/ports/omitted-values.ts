@@ -1,5 +1,5 @@
 // Lets the engine list and read workflows without downloading their inputs and results.
-import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from './workflow-store.js';
+import type { ReadLimits, WorkflowFilter, WorkflowKey, WorkflowRecord } from './workflow-store.js';
 
 /** What the engine may pass to `list` of a store with the trait `acceptsListHints`. */
 export interface HintedWorkflowFilter extends WorkflowFilter {
@@ -16,6 +16,12 @@ export interface HintedWorkflowRecord extends WorkflowRecord {
 export interface ReadHints {
   /** The caller does not need the input. */
   readonly omitsInput: boolean;
+}
+
+/** What the engine may pass to `read` of a store with the trait `omitsValues`, without `since` or `matching`. */
+export interface HintedReadLimits extends ReadLimits {
+  /** A record that is too large for a grouped read then has `hasOmittedValues`. */
+  readonly omitsLargeValues?: boolean | undefined;
 }
 
 /** How the engine may call `get` of a store with the trait `omitsValues`. */

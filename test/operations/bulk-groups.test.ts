@@ -144,6 +144,27 @@ it('loads one large workflow at a time', async () => {
   expect([workflows.length, loads.most]).toEqual([6, 1]);
 });
 
+it('cancels a large workflow before the older ones, which hold the slots that it may wait for', async () => {
+  const { fleet, hooks, operations, jobs, targets } = await startJobs(3);
+  await fleet.workflows.signal('job', jobs[1] as string, 'later', 'x'.repeat(300_000));
+  await fleet.advanceBy(seconds(10));
+  const cancelled: string[] = [];
+  hooks.onCall = async (method, id) => method === 'append' && cancelled.push(id);
+
+  await fleet.run(performBulkAction(operations, 'cancel', targets.toReversed()));
+
+  expect(cancelled).toEqual(jobs.toReversed());
+});
+
+it('a workflow with a large input is a group of its own', async () => {
+  const { fleet, operations, targets } = await startJobs(3, 'x'.repeat(300_000));
+  const progress: number[] = [];
+
+  await fleet.run(performBulkAction(operations, 'cancel', targets, (done) => progress.push(done)));
+
+  expect(progress).toEqual([1, 2, 3]);
+});
+
 it('retries one workflow at a time, so that each retry sees the earlier ones', async () => {
   const { fleet, operations, targets } = await startJobs(1, 'fails');
   const progress: number[] = [];

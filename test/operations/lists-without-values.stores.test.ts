@@ -50,6 +50,20 @@ onEveryStore('resuming a type reads no inputs', async (fleet) => {
   expect(await mostValuesListed(store, () => workflows.resumeType('nap'))).toBe(0);
 });
 
+onEveryStore('the size of a run includes its input, which PostgreSQL does not send for that', async (fleet) => {
+  const { runtime, store, workflows } = await fleet.worker([define('nap', (flow) => flow.sleep('long', 1e8))]);
+  await fleet.waitsFor(await workflows.start('nap', { id: 'small', input: '' }), 'long');
+  await fleet.waitsFor(await workflows.start('nap', { id: 'large', input: LARGE.repeat(3) }), 'long');
+  const operations = new WorkflowOperations(runtime);
+  const read = vi.spyOn(store, 'read');
+
+  const [small, large] = await Promise.all(['small', 'large'].map((id) => operations.measure({ name: 'nap', id })));
+
+  expect(small).toBeLessThan(LARGE.length);
+  expect(large).toBeGreaterThan(3 * LARGE.length);
+  expect(JSON.stringify(read.mock.settledResults).includes(LARGE)).toBe(!store.name.startsWith('postgres'));
+});
+
 onEveryStore('the search for forks of a small run reads few large runs at a time', async (fleet) => {
   const { runtime, store, workflows } = await fleet.worker([define('order', async () => 1)]);
   const run = async (id: string, input: string) => (await workflows.start('order', { id, input })).result();

@@ -21,16 +21,15 @@ export async function* mapInGroups<Workflow extends WorkflowKey, Result>(
   groupSize: number = GROUP_SIZE,
 ): AsyncGenerator<readonly Result[]> {
   for await (const group of groupsOf(workflows, groupSize)) {
-    const outcomes = await settleGroup(operations, group, act);
-    yield outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
-    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    for (const part of await splitAtLarge(operations, group)) {
+      const outcomes = await Promise.allSettled(part.map((workflow) => act(workflow)));
+      yield outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    }
   }
 }
 
-export async function* groupsOf<Item>(
-  items: Iterable<Item> | AsyncIterable<Item>,
-  size: number = GROUP_SIZE,
-): AsyncGenerator<Item[]> {
+async function* groupsOf<Item>(items: Iterable<Item> | AsyncIterable<Item>, size: number): AsyncGenerator<Item[]> {
   const group: Item[] = [];
   for await (const item of items) {
     group.push(item);
@@ -39,29 +38,22 @@ export async function* groupsOf<Item>(
   if (group.length > 0) yield group;
 }
 
-/** Large workflows take turns, because a group of them could fill the heap. After a failure, those get no call. */
-async function settleGroup<Workflow extends WorkflowKey, Result>(
+/**
+ * A large workflow is a part of its own, because a group of them could fill the heap. The parts keep their order, so
+ * that a queued run is cancelled before an older one frees its slot.
+ */
+async function splitAtLarge<Workflow extends WorkflowKey>(
   operations: WorkflowOperations,
   group: readonly Workflow[],
-  act: Act<Workflow, Result>,
-): Promise<readonly PromiseSettledResult<Result>[]> {
-  if (group.length === 1) return Promise.allSettled(group.map(act));
+): Promise<readonly (readonly Workflow[])[]> {
+  if (group.length === 1) return [group];
   // The call itself reports a damaged workflow.
   const sizes = await Promise.all(group.map((each) => operations.measure(each).catch(ignoreDamagedOrUnreadable)));
-  const members = group.map((workflow, index) => ({
-    workflow,
-    isSmall: (sizes[index] ?? Infinity) <= MAX_GROUPED_READ_BYTES,
-  }));
-  const calls = members.map(({ workflow, isSmall }) => (isSmall ? act(workflow) : undefined));
-  let hasFailed = (await Promise.allSettled(calls.filter((call) => call !== undefined))).some(
-    ({ status }) => status === 'rejected',
-  );
-  const outcomes: PromiseSettledResult<Result>[] = [];
-  for (const [index, { workflow, isSmall }] of members.entries()) {
-    if (hasFailed && !isSmall) continue;
-    const [outcome] = await Promise.allSettled([calls[index] ?? act(workflow)]);
-    hasFailed ||= outcome.status === 'rejected';
-    outcomes.push(outcome);
+  const parts: Workflow[][] = [];
+  const small: Workflow[] = [];
+  for (const [index, workflow] of group.entries()) {
+    if ((sizes[index] ?? Infinity) <= MAX_GROUPED_READ_BYTES) small.push(workflow);
+    else parts.push(small.splice(0), [workflow]);
   }
-  return outcomes;
+  return [...parts, small].filter((part) => part.length > 0);
 }

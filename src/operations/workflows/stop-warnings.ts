@@ -6,7 +6,7 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { commandsWithUnansweredRequest } from '../../workflow/records/unanswered-requests.js';
 import { describeWait } from '../../workflow/replay/command.js';
-import { groupsOf } from './bulk-groups.js';
+import { mapInGroups } from './bulk-groups.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -17,13 +17,10 @@ export async function findAlreadyCancelled(
 ): Promise<WorkflowKey[]> {
   // The history of a blocked workflow may be too large to load.
   const active = workflows.filter(({ status }) => !hasEnded(status) && status !== 'blocked');
+  const keepIfCancelled = async ({ name, id }: WorkflowKey): Promise<WorkflowKey[]> =>
+    (await operations.hasCancellation({ name, id }).catch(ignoreDamagedOrUnreadable)) ? [{ name, id }] : [];
   const cancelled: WorkflowKey[] = [];
-  for await (const group of groupsOf(active.map(({ name, id }) => ({ name, id })))) {
-    const answers = await Promise.all(
-      group.map((key) => operations.hasCancellation(key).catch(ignoreDamagedOrUnreadable)),
-    );
-    cancelled.push(...group.filter((_, index) => answers[index]));
-  }
+  for await (const group of mapInGroups(operations, active, keepIfCancelled)) cancelled.push(...group.flat());
   return cancelled;
 }
 

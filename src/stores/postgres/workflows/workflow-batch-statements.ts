@@ -13,11 +13,15 @@ import {
   RECORD_COLUMNS_WITHOUT_LARGE_INPUT,
   selectInboxSql,
   selectJournalSql,
+  smallRecordColumnsSql,
 } from './workflow-rows.js';
 
 export const IS_SINGLE_RUN_ID_SQL: string = `event_id LIKE ANY ('{${SINGLE_RUN_EVENT_ID_PATTERNS.join().replaceAll('*', '%')}}')`;
 /** The newest event stays, because `last_event` must be the highest stored `seq`. */
 const IS_PRUNED_SQL = `(e.seq <= w.edge OR (${IS_SINGLE_RUN_ID_SQL} AND e.seq < w.last_event))`;
+
+/** The most that one call of a grouped read returns of a journal, or of a record if the caller asks. */
+export const MAX_BATCHED_READ_BYTES: number = 256 * 1_024;
 
 /** A group skips locked workflows, so that it neither deadlocks nor waits for one of them. A single call waits. */
 export type LockedRowPolicy = 'skip' | 'wait';
@@ -33,6 +37,7 @@ export type BatchableOperation =
   | 'getWithoutInput'
   | 'read'
   | 'readSince'
+  | 'readIfSmall'
   | 'stream';
 
 /** Where a start finds its input, and a write its entries. */
@@ -137,9 +142,9 @@ export class WorkflowBatchStatements {
             WHERE e.workflow = w.number AND e.event IS NOT NULL AND e.seq > c.seen) END AS inbox
           FROM ${jsonCallsAsRowsSql('seen bigint')} JOIN ${this.#workflowsTable} w USING (key) WHERE ${HAS_INBOX_SQL}`;
       case 'read':
-        return `SELECT key, ${RECORD_COLUMNS}, ${selectJournalSql(this.#journalTable, 'w.number', 'c.max_bytes')},
-            ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`, 'c.max_inbox_bytes')}
-          FROM ${jsonCallsAsRowsSql('max_bytes float8, max_inbox_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
+        return this.#readSql(RECORD_COLUMNS);
+      case 'readIfSmall':
+        return this.#readSql(smallRecordColumnsSql(MAX_BATCHED_READ_BYTES));
       case 'readSince':
         return this.#readSinceSql();
       case 'stream':
@@ -150,6 +155,12 @@ export class WorkflowBatchStatements {
         return `SELECT key, ${RECORD_COLUMNS_WITHOUT_LARGE_INPUT}
           FROM ${jsonCallsAsRowsSql()} JOIN ${this.#workflowsTable} USING (key)`;
     }
+  }
+
+  #readSql(recordColumns: string): string {
+    return `SELECT key, ${recordColumns}, ${selectJournalSql(this.#journalTable, 'w.number', 'c.max_bytes')},
+        ${selectInboxSql(this.#eventsTable, `w.number AND ${HAS_INBOX_SQL}`, 'c.max_inbox_bytes')}
+      FROM ${jsonCallsAsRowsSql('max_bytes float8, max_inbox_bytes float8')} JOIN ${this.#workflowsTable} w USING (key)`;
   }
 
   /** Consecutive events have the same difference between their `seq` and their rank, which groups them into ranges. */

@@ -20,7 +20,15 @@ const MAX_SINGLE_RENEWALS = 10;
 const GROUP_WAIT_LEASE_RATIO = 1 / 3;
 /** lz4 needs a fraction of the CPU time of the default method, but not every server has it. */
 const FIND_LZ4_SQL = `SELECT 1 FROM pg_catalog.pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)`;
-const READS: readonly BatchableOperation[] = ['inbox', 'read', 'readSince', 'stream', 'get', 'getWithoutInput'];
+const READS: readonly BatchableOperation[] = [
+  'inbox',
+  'read',
+  'readSince',
+  'readIfSmall',
+  'stream',
+  'get',
+  'getWithoutInput',
+];
 
 const SETTINGS_BY_OPERATION: Readonly<
   Record<BatchableOperation, { readonly doing: string; readonly skipsLocked: boolean }>
@@ -34,6 +42,7 @@ const SETTINGS_BY_OPERATION: Readonly<
   inbox: { doing: 'reading workflow events', skipsLocked: false },
   read: { doing: 'reading a workflow', skipsLocked: false },
   readSince: { doing: 'reading a workflow', skipsLocked: false },
+  readIfSmall: { doing: 'reading a workflow', skipsLocked: false },
   stream: { doing: 'reading a workflow stream', skipsLocked: false },
   get: { doing: 'reading a workflow', skipsLocked: false },
   getWithoutInput: { doing: 'reading a workflow', skipsLocked: false },
