@@ -1,5 +1,5 @@
 // Checks a value and writes it as Avro in one pass, with a function for each type. A part that needs a decision, such as
-// one of several records or a validator's default, goes through `AvroBinarySerializer`, which gives the same bytes.
+// one of several similar records or a validator's default, goes through `AvroBinarySerializer`, which gives the same bytes.
 import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
 import { checkWellFormed } from '../core/message/codec.js';
 import { AvroBinarySerializer, payloadPrefixBytesOf } from './avro-binary.js';
@@ -8,6 +8,7 @@ import { findNamedBranch } from './named-unions.js';
 import type { RecordSchema } from './record-schema.js';
 import { FieldError, asFields, fieldValueOrDefault, toAvro, type Fields } from './record-values.js';
 import { checkFitsFloat, scalarConverterFor } from './scalar-values.js';
+import { createSoleRecordFinder } from './sole-record.js';
 import { conversionCost } from './union-branches.js';
 import { ValidatorDefault } from './validator-defaults.js';
 
@@ -138,7 +139,8 @@ function createBranchFinder(union: AvroUnion): (value: unknown) => number {
     return () => index;
   }
   if (branches.some(({ type }) => type === 'record')) {
-    return (value) => branches.indexOf(findNamedBranch(value, union) as AvroType);
+    const findSoleRecord = createSoleRecordFinder(branches);
+    return (value) => branches.indexOf((findNamedBranch(value, union) ?? findSoleRecord(value)) as AvroType);
   }
   // No branch ranks above the first one that takes a scalar unchanged.
   const scalars = branches.flatMap((type, index) =>

@@ -136,6 +136,42 @@ it('a value without a choice or a default of a validator is not converted first'
   expect(convert).not.toHaveBeenCalled();
 });
 
+it('a union is not converted first if the fields of the value leave one record', () => {
+  const convert = vi.spyOn(AvroBinarySerializer.prototype, 'encode');
+  onTestFinished(() => convert.mockRestore());
+  const items = [
+    'null',
+    record('Paid', { id: 'int', cents: 'int' }),
+    record('Failed', { id: 'int', reason: 'string' }),
+  ];
+  const codec = avroCodec(record('Events', { events: { type: 'array', items } }));
+  const events = [{ id: 1, reason: 'late' }, null, { id: 2, cents: 5 }];
+
+  expect(codec.decode(codec.encode({ events }))).toEqual({ events });
+  expect(convert).not.toHaveBeenCalled();
+});
+
+it.each([false, true])('records that share fields give the same bytes or error, with names: %s', (isNamed) => {
+  const inner = (name: string, field: string) => record(name, { x: 'int', [field]: ['null', 'int'] });
+  const part = [
+    record('A', { a: 'int', inner: inner('InA', 'y') }),
+    record('B', { a: 'int', b: 'string', inner: inner('InB', 'z') }),
+    record('C', { b: 'string', c: ['null', 'int'] }),
+    { type: 'record', name: 'D', fields: [{ name: 'd', aliases: ['c'], type: 'int' }] },
+  ];
+  const schema = buildRecordSchema('avro', record('Root', { part }), undefined);
+  markNamedUnions(schema.rootType, () => isNamed);
+  const inners = [undefined, { x: 1 }, { x: 1, y: 2 }, { x: 1, z: 2 }];
+  const simple = [undefined, null, 1, 'one'];
+  let parts: readonly object[] = inners.map((each) => ({ inner: each }));
+  for (const key of ['a', 'b', 'c', 'other']) {
+    parts = parts.flatMap((each) => simple.map((value) => ({ ...each, [key]: value })));
+  }
+  const values = parts.map((each) => ({ part: each }));
+
+  expect(findDifferences(schema, values)).toEqual([]);
+});
+
 it('a deep value ends in the general conversion, which rejects it before it is too deep to read', () => {
   const schema = buildRecordSchema('avro', record('Node', { next: { type: 'array', items: 'Node' } }), undefined);
   const nest = (levels: number): unknown => ({ next: levels === 0 ? [] : [nest(levels - 1)] });
