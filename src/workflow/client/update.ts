@@ -7,9 +7,8 @@ import { hasEnded, type UpdateAnswer } from '../../core/records/workflow-journal
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { UpdateSchemas } from '../define/contract-types.js';
 import type { IdReusePolicy } from '../define/definition.js';
-import { toStoredValue } from '../define/plain-value.js';
 import { fromJournalError } from '../define/recorded-error.js';
-import { findVersion, validateStoredValue, validateValue } from '../define/runnable-workflow.js';
+import { findVersion, toValidatedStoredValue, validateStoredValue } from '../define/runnable-workflow.js';
 import {
   WorkflowError,
   invalidValueError,
@@ -69,17 +68,16 @@ export async function executeUpdate(host: ClientHost, sender: RunSender, given: 
   const call = { ...given, what, startedMs: host.clock.elapsedMs(), read: () => readAnswers(host, key) };
   const snapshot = await readTargetRun(host, call, sender.address ?? {});
   const schemas = schemasOf(host, call, snapshot.record.version);
-  const input = await validateValue(schemas.input, call.input);
+  const input = await toValidatedStoredValue(schemas.input, call.input, what);
   if ('problem' in input) throw invalidValueError(key, `${what} was rejected: ${input.problem}`);
   const eventId = options.updateId ?? host.newSeed();
   let answer = findUpdateAnswer(snapshot, call, eventId);
   if (answer === undefined) {
-    const payload = toStoredValue(call.input, what);
     const startId = startIdOf(snapshot.record);
     const { version } = snapshot.record;
     // Tells a worker that lacks the update that a later release of the run's version has it.
     const accepted = findVersion(host.versions(key.name), version) && [{ version }];
-    await sender.send(key, { v: 1, id: key.id, ...createUpdateEvent(name, eventId, payload), startId, accepted });
+    await sender.send(key, { v: 1, id: key.id, ...createUpdateEvent(name, eventId, input.value), startId, accepted });
     answer = await awaitAnswer(host, call, eventId, startId);
   }
   const { error, rejected } = answer;

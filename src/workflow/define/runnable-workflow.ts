@@ -4,7 +4,10 @@ import { toError } from '../../core/base/errors.js';
 import { formatValidationIssues } from '../../runtime/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
 import type { RunWithDeterminismGuard } from './determinism.js';
+import { findDroppedGetter } from './dropped-getters.js';
+import { findLostGetters } from './lost-getters.js';
 import { fromStoredValue, toStoredValue } from './plain-value.js';
+import { WorkflowError } from './workflow-errors.js';
 
 /** The part of a definition that a client knows. */
 export interface DeclaredWorkflow {
@@ -47,7 +50,7 @@ export async function validateStoredValue(
 
 /**
  * Validates a caller's value and returns its stored form, which is taken at once because the caller may change the value.
- * @throws WorkflowError WORKFLOW_VALUE_INVALID if the value matches the schema but cannot be stored
+ * @throws WorkflowError WORKFLOW_VALUE_INVALID if the value matches the schema but cannot be stored whole
  */
 export async function toValidatedStoredValue(
   schema: StandardSchemaV1 | undefined,
@@ -57,13 +60,26 @@ export async function toValidatedStoredValue(
   const validating = validateValue(schema, value);
   try {
     const stored = toStoredValue(value, what);
+    const mayLoseGetters = schema !== undefined && findLostGetters(value) !== undefined;
     const checked = await validating;
-    return 'problem' in checked ? checked : { value: stored };
+    if ('problem' in checked) return checked;
+    if (mayLoseGetters) rejectDroppedGetter(value, checked.value, await validateStoredValue(schema, stored), what);
+    return { value: stored };
   } catch (error) {
     const checked = await validating;
     if ('problem' in checked) return checked;
     throw error;
   }
+}
+
+/** A stored copy that fails the schema is rejected where it is received. */
+function rejectDroppedGetter(given: unknown, checked: unknown, received: ValidationResult, what: string): void {
+  const path = 'value' in received ? findDroppedGetter(given, checked, received.value) : undefined;
+  if (path === undefined) return;
+  throw new WorkflowError(
+    'WORKFLOW_VALUE_INVALID',
+    `${what} would lose a field of its schema: ${path} is a getter or is not enumerable; pass a plain object`,
+  );
 }
 
 /** Returns the parsed value or a validation problem. Without a schema, every value is valid. */
