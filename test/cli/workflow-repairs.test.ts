@@ -143,10 +143,35 @@ it('retry-all leaves out a run that failed because its child was cancelled', asy
   expect(await workflows.list({ name: 'order', status: 'failed' })).toHaveLength(2);
 });
 
+it('fork-all leaves out a run that failed because its child was cancelled', async () => {
+  const { workflows, run } = await openWithCancelledChildren();
+
+  expect((await run('fork-all order --status failed --from reserve --yes --json')).json()).toMatchObject([
+    { completed: 0, leftOutCancelled: { length: 2 } },
+  ]);
+  expect(await workflows.list({ name: 'order' })).toHaveLength(2);
+});
+
+it('fork-all forks a run that has cancelled its own child because of a failure', async () => {
+  const { run } = await open(
+    {
+      a: (flow) =>
+        Promise.all([
+          flow.child('part', 'wait', { compensate: () => 0 }),
+          flow.sleep('rest', 100).then(() => refuse(flow, 'ship')),
+        ]),
+    },
+    { wait: (flow) => flow.signal('packed') },
+  );
+
+  expect((await run('fork-all order --status failed --from part --yes')).stdout).toContain('Forked 1 workflow.');
+});
+
 it.each([
   ['retry-all order --id child', ['c-1']],
   ['retry-all order --id grandchild', ['c-2']],
-  ['fork-all order --status failed --from reserve', ['c-1', 'c-2']],
+  ['fork-all order --status failed --from reserve --id child', ['c-1']],
+  ['fork-all order --status failed --from reserve --id grandchild', ['c-2']],
 ])('"%s" names each cancelled child whose work runs again', async (line, children) => {
   const { run } = await openWithCancelledChildren();
   const { stderr } = await run(`${line} --dry-run`);
@@ -216,7 +241,7 @@ it('retry-all warns of a fork after a long list of cancelled children', async ()
   expect(stderr).toContain('so the work may be done twice');
 });
 
-it('fork-all names each failed run that was cancelled', async () => {
+it('fork-all forks a failed run that was cancelled only if --id selects it', async () => {
   const { clock, workflows, run } = await open({
     a: waitThenUnlock,
     b: waitThenUnlock,
@@ -224,10 +249,16 @@ it('fork-all names each failed run that was cancelled', async () => {
   });
   for (const id of ['a', 'b']) await workflows.cancel('order', id);
   await clock.advanceBy(100);
-  const { stdout, stderr } = await run('fork-all order --status failed --from unlock --dry-run');
+  const { stdout, stderr } = await run('fork-all order --status failed --from unlock --yes');
 
-  expect(stdout).toContain('declined-fork');
-  expect(stderr.match(/"\w+" was cancelled/g)?.toSorted()).toEqual(['"a" was cancelled', '"b" was cancelled']);
+  expect(stdout.match(/\w+-fork/g)).toEqual(['declined-fork']);
+  expect(stderr.match(/(?<=Left out )\w+(?=: it was cancelled)/g)?.toSorted()).toEqual(['a', 'b']);
+  expect(await workflows.describe('order', 'a-fork')).toBeUndefined();
+
+  expect(await run('fork-all order --status failed --from unlock --id a --yes')).toMatchObject({
+    stdout: expect.stringContaining('Forked 1 workflow.'),
+    stderr: expect.stringContaining('"a" was cancelled, and its fork revives it'),
+  });
 });
 
 it('retry-all selects a run that was cancelled before its last retry', async () => {

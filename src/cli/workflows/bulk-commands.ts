@@ -14,7 +14,7 @@ import {
 } from '../../operations/workflows/bulk-selection.js';
 import { describeRestart } from '../../operations/workflows/rerun-warnings.js';
 import type { Cli } from '../cli.js';
-import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
+import { addBulkOptions, describeLeftOutCancelled, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
 import {
   FORCE_HELP,
   createStepsAtRiskFinder,
@@ -127,9 +127,7 @@ function* notesOn({ workflows, leftOutCancelled = [], leftOut = [] }: WorkflowSe
       if (warning !== undefined) yield `${id}: ${warning}`;
     }
   }
-  for (const { id } of leftOutCancelled) {
-    yield `Left out ${id}: it was cancelled, or failed because somebody stopped a part of it. Only --id selects it.`;
-  }
+  yield* leftOutCancelled.map(describeLeftOutCancelled);
   for (const { id, reason } of leftOut) yield `Left out ${id}: ${NOTE_BY_OBSTACLE[reason]}`;
   const restart = describeRestart(workflows.map(({ compensated }) => compensated));
   if (restart !== undefined) yield restart;

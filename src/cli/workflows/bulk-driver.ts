@@ -4,6 +4,7 @@ import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { BulkResult } from '../../operations/workflows/bulk-actions.js';
 import { MAX_SELECTED_WORKFLOWS, type BulkFilter } from '../../operations/workflows/bulk-selection.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
@@ -65,6 +66,10 @@ export function filterOf(name: string | undefined, { status, attribute, id, sinc
     createdFromMs: since?.getTime(),
     createdBeforeMs: until?.getTime(),
   };
+}
+
+export function describeLeftOutCancelled({ id }: WorkflowKey): string {
+  return `Left out ${id}: it was cancelled, or failed because somebody stopped a part of it. Only --id selects it.`;
 }
 
 export async function runBulkJob<Workflow>(cli: Cli, { dryRun }: BulkFlags, job: BulkJob<Workflow>): Promise<void> {

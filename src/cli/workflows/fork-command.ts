@@ -11,7 +11,7 @@ import {
 } from '../../operations/workflows/bulk-forks.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
+import { addBulkOptions, describeLeftOutCancelled, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
 import { openWorkflowOperations } from './client.js';
 import { pausedTypeNotes } from './pause-commands.js';
 
@@ -49,8 +49,8 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   const operations = await openWorkflowOperations(cli);
   const fork = { from, suffix, withSignals: flags.withoutSignals !== true };
   const selection = await selectOriginals(operations, { ...filterOf(name, flags), status }, fork);
-  const { workflows, hasMore, skipped, leftOut } = selection;
-  if (leftOut.lacksStep > 0 && workflows.length + leftOut.alreadyForked === 0) {
+  const { workflows, hasMore, skipped, leftOut, leftOutCancelled } = selection;
+  if (leftOut.lacksStep > 0 && workflows.length + leftOut.alreadyForked + leftOutCancelled.length === 0) {
     throw new CliError(
       `no matching workflow has a step ${JSON.stringify(from)}; "pulsework workflows show" lists the steps`,
     );
@@ -59,7 +59,7 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
     workflows,
     hasMore,
     skipped,
-    fields: { leftOut },
+    fields: { leftOut, ...(leftOutCancelled.length > 0 && { leftOutCancelled }) },
     notes: [...notesOn(selection), ...(workflows.length > 0 ? await pausedTypeNotes(operations, name) : [])],
     header: ['ID', 'STATUS', 'FORK'],
     past: 'Forked',
@@ -70,11 +70,12 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   });
 }
 
-function* notesOn({ workflows, leftOut }: ForkSelection): Generator<string> {
+function* notesOn({ workflows, leftOut, leftOutCancelled }: ForkSelection): Generator<string> {
   for (const warning of new Set(workflows.flatMap(({ repeats, newKeys }) => [repeats ?? [], newKeys ?? []].flat()))) {
     const [first, ...others] = workflows.filter(({ repeats, newKeys }) => repeats === warning || newKeys === warning);
     yield `${first?.id}${others.length > 0 ? ` and ${others.length} more` : ''}: ${warning}`;
   }
+  yield* leftOutCancelled.map(describeLeftOutCancelled);
   for (const [reason, count] of Object.entries(leftOut)) {
     if (count > 0) yield `Left out ${pluralizeCount(count, 'workflow')}: ${LEFT_OUT_LABELS[reason as LeftOutReason]}.`;
   }

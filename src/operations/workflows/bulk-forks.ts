@@ -8,7 +8,7 @@ import {
   readRunOrigin,
   type WorkflowEndStatus,
 } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { ReadMemo } from '../../workflow/client/read-memo.js';
 import { describeFork } from '../../workflow/client/rerun-preview.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
@@ -24,7 +24,7 @@ import {
   type SelectedWorkflow,
 } from './bulk-selection.js';
 import { describeCancelledChildren } from './bulk-eligibility.js';
-import { wasCancelled } from './bulk-retry-scope.js';
+import { wasCancelled, wasStopped } from './bulk-retry-scope.js';
 import { describeRerun } from './rerun-warnings.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -49,6 +49,8 @@ export interface ForkSelection extends Pick<BulkResult, 'skipped'> {
   readonly hasMore: boolean;
   /** The numbers of matching workflows that need no fork. */
   readonly leftOut: Readonly<Record<LeftOutReason, number>>;
+  /** The failed workflows that somebody has stopped, wholly or in part. Only a filter with an id selects one. */
+  readonly leftOutCancelled: readonly WorkflowKey[];
 }
 
 /** @param filter matches completed workflows, unless it has another status */
@@ -61,7 +63,11 @@ export async function selectOriginals(
   const workflows: SelectedOriginal[] = [];
   const skipped: BulkResult['skipped'][number][] = [];
   const leftOut = { alreadyForked: 0, isFork: 0, lacksStep: 0 };
+  const leftOutCancelled: WorkflowKey[] = [];
+  const selection = { workflows, leftOut, leftOutCancelled, skipped };
   const memo = new ReadMemo();
+  const isLeftStopped = async (source: WorkflowRecord): Promise<boolean> =>
+    filter.id === undefined && (await wasStopped(operations, source, memo).catch(ignoreDamagedOrUnreadable)) === true;
   for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'])) {
     const { name, id } = record;
     const client = operations.clientFor(name);
@@ -69,34 +75,37 @@ export async function selectOriginals(
       const forks = await descendantForksOf(client, record, memo);
       const reason = await findReasonToLeaveOut(client, record, forks, fork);
       const unfinished = forks.find(({ status }) => !hasEnded(status));
+      // The original still has the results that an earlier repair has corrected.
+      const source = forks.findLast((each) => each.status === 'completed') ?? record;
       if (reason !== undefined) leftOut[reason] += 1;
       else if (unfinished !== undefined) skipped.push({ name, id, reason: describeUnfinishedFork(record, unfinished) });
-      else if (workflows.length >= limit) return { workflows, hasMore: true, leftOut, skipped };
+      else if (await isLeftStopped(source)) leftOutCancelled.push({ name, id });
+      else if (workflows.length >= limit) return { ...selection, hasMore: true };
       else {
-        // The original still has the results that an earlier repair has corrected.
-        const source = forks.findLast((each) => each.status === 'completed') ?? record;
-        const { status, createdMs } = source;
-        const warning = await describeRerun(client, source, { ...fork, kind: 'fork' }, memo);
-        const isRevived =
-          status === 'failed' && (await wasCancelled(operations, source).catch(ignoreDamagedOrUnreadable));
-        // The id keeps the command from merging this warning with those of other workflows.
-        const cancellation = isRevived
-          ? `${describeKey(source)} was cancelled, and its fork revives it.`
-          : await describeCancelledChildren(operations, source, fork.from, memo);
-        workflows.push({
-          name,
-          id: source.id,
-          status,
-          createdMs,
-          forkId: id + (fork.suffix ?? DEFAULT_FORK_SUFFIX),
-          ...redactWarning(operations, name, warning, cancellation),
-        });
+        const forkId = id + (fork.suffix ?? DEFAULT_FORK_SUFFIX);
+        workflows.push({ ...(await previewFork(operations, source, fork, memo)), forkId });
       }
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf(record, error) });
     }
   }
-  return { workflows, hasMore: false, leftOut, skipped };
+  return { ...selection, hasMore: false };
+}
+
+async function previewFork(
+  operations: WorkflowOperations,
+  source: WorkflowRecord,
+  fork: BulkFork,
+  memo: ReadMemo,
+): Promise<Omit<SelectedOriginal, 'forkId'>> {
+  const { name, id, status, createdMs } = source;
+  const warning = await describeRerun(operations.clientFor(name), source, { ...fork, kind: 'fork' }, memo);
+  const isRevived = status === 'failed' && (await wasCancelled(operations, source).catch(ignoreDamagedOrUnreadable));
+  // The id keeps the command from merging this warning with those of other workflows.
+  const cancellation = isRevived
+    ? `${describeKey(source)} was cancelled, and its fork revives it.`
+    : await describeCancelledChildren(operations, source, fork.from, memo);
+  return { name, id, status, createdMs, ...redactWarning(operations, name, warning, cancellation) };
 }
 
 /** A second fork would lack the correction of the first, and both would run the remaining steps. */

@@ -2,7 +2,7 @@
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { isCommandEntry, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { ReadMemo } from '../../workflow/client/read-memo.js';
+import { ReadMemo } from '../../workflow/client/read-memo.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
@@ -40,9 +40,21 @@ export async function isRoot(operations: WorkflowOperations, record: WorkflowRec
 
 /**
  * Whether a failed or stuck run was cancelled, or failed because its scope or a descendant was stopped. The retry of
- * such a run would revive that work.
+ * such a run would revive that work, and so would its fork.
  */
-export async function wasStopped(operations: WorkflowOperations, record: WorkflowRecord): Promise<boolean> {
+export function wasStopped(
+  operations: WorkflowOperations,
+  record: WorkflowRecord,
+  memo: ReadMemo = new ReadMemo(),
+): Promise<boolean> {
+  return memo.once('stopped', record, () => readWasStopped(operations, record, memo));
+}
+
+async function readWasStopped(
+  operations: WorkflowOperations,
+  record: WorkflowRecord,
+  memo: ReadMemo,
+): Promise<boolean> {
   if (record.status !== 'failed' && record.status !== 'stuck') return false;
   if (record.error?.code === 'WORKFLOW_SCOPE_CANCELLED') return true;
   const history = await historyOf(operations, record);
@@ -50,7 +62,9 @@ export async function wasStopped(operations: WorkflowOperations, record: Workflo
   for (const { key, error } of childrenThatFailedFirst(history)) {
     const child = await describeIfRegistered(operations, key).catch(ignoreOutOfReach);
     const isStopped =
-      child !== undefined && isChildOf(child, record) ? await wasChildStopped(operations, child) : isStopError(error);
+      child !== undefined && isChildOf(child, record)
+        ? await wasChildStopped(operations, child, memo)
+        : isStopError(error);
     if (isStopped) return true;
   }
   return false;
@@ -69,9 +83,13 @@ function failedOnStoppedResult(history: WorkflowHistory): boolean {
   return journal.filter(isCommandEntry)[entry.at]?.awaits === 'result';
 }
 
-async function wasChildStopped(operations: WorkflowOperations, child: WorkflowRecord): Promise<boolean> {
+async function wasChildStopped(
+  operations: WorkflowOperations,
+  child: WorkflowRecord,
+  memo: ReadMemo,
+): Promise<boolean> {
   if (child.status === 'cancelled' || child.status === 'terminated') return true;
-  return (await wasStopped(operations, child).catch(ignoreOutOfReach)) === true;
+  return (await wasStopped(operations, child, memo).catch(ignoreOutOfReach)) === true;
 }
 
 /** A child that ended after the failure was usually stopped by the failing run itself. */
