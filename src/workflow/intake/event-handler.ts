@@ -20,7 +20,7 @@ import {
 import { WAKE_UP_TIME, barrierSentMs } from '../records/barrier-event.js';
 import { storePublishedEvent } from './call-receipts.js';
 import { deadLetterReason, outcomeOfStoreError, wakesWorkflow } from './event-intake.js';
-import { isExpiredEvent, rejectExpiredEvent } from './expired-events.js';
+import { hasEncodedPayload, isExpiredEvent, rejectExpiredEvent, withDecodedPayload } from './expired-events.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
 import { isLateSignal } from './late-signals.js';
@@ -63,8 +63,12 @@ export function createEventHandler(
         return rejectExpiredEvent(name, delivery, deps()).catch((error: unknown) => outcomeOfStoreError(error, deps()));
       }
       if (isUrgent(name, payload, deps())) barrierCount += 1;
+      const options = { redact, hasCodec: codec !== undefined };
+      if (hasEncodedPayload(payload)) {
+        return handleConverted(name, delivery, withDecodedPayload(payload, codec), deps(), options);
+      }
       const handleEvent = hasHiddenIntegers(payload) ? handleWithRoundedIntegers : handle;
-      return handleEvent(name, delivery, deps(), { redact, hasCodec: codec !== undefined });
+      return handleEvent(name, delivery, deps(), options);
     },
   });
   // A run keeps its slot until its barrier arrives, so a worker that fell behind on barriers would run almost nothing.
@@ -120,6 +124,17 @@ async function handleWithRoundedIntegers(
   options: ReportingOptions,
 ): Promise<Outcome> {
   const event = await acceptRoundedEvent(delivery.payload, deps.versions(name));
+  return handleConverted(name, delivery, event, deps, options);
+}
+
+/** @param event replaces the payload of `delivery`. An error makes the message a dead letter. */
+async function handleConverted(
+  name: string,
+  delivery: Delivery<EventMessage>,
+  event: EventMessage | Error,
+  deps: IntakeDependencies,
+  options: ReportingOptions,
+): Promise<Outcome> {
   if (event instanceof Error) return poison(event);
   return handle(name, withPayload(delivery, event) as Delivery<EventMessage>, deps, options);
 }

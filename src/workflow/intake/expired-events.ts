@@ -4,7 +4,13 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { describeReservedSignalName } from '../../core/records/engine-signals.js';
-import { EXPIRY_EVENT_FORMAT } from '../../core/records/workflow-codec.js';
+import {
+  EXPIRY_EVENT_FORMAT,
+  decodeValue,
+  isEncoded,
+  isUnreadableData,
+  type WorkflowCodec,
+} from '../../core/records/workflow-codec.js';
 import type { InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { EventMessage } from '../events/event-message.js';
@@ -27,6 +33,21 @@ export function toExpiredEvent({ name: workflow, id }: WorkflowKey, stored: Inbo
 
 export function isExpiredEvent({ payload, properties }: Delivery<EventMessage>): boolean {
   return payload.pulseworkExpiryId !== undefined && properties[REDRIVE_COUNT_PROPERTY] === undefined;
+}
+
+/** Whether a signal expired on a worker that lacked the key of its payload. */
+export function hasEncodedPayload(event: EventMessage): boolean {
+  return event.pulseworkExpiryId !== undefined && event.kind === 'signal' && isEncoded(event.payload);
+}
+
+/** @returns an error if the key is still missing */
+export function withDecodedPayload(event: EventMessage, codec: WorkflowCodec | undefined): EventMessage | Error {
+  try {
+    return event.kind === 'signal' ? { ...event, payload: decodeValue(event.payload, codec) } : event;
+  } catch (error) {
+    if (!isUnreadableData(error)) throw error;
+    return error;
+  }
 }
 
 /** Several workers may have published the event. Only its first copy becomes a dead letter. @throws store errors */

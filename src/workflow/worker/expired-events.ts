@@ -1,8 +1,8 @@
 // Empties the store of expired early events. A signal or cancellation is deleted only after it is on its event topic,
 // where `intake/expired-events.ts` makes it a dead letter. Each service does this for its own workflow types.
 import type { MessageProperties } from '../../core/message/properties.js';
-import { decodeValue, isUnreadableData } from '../../core/records/workflow-codec.js';
-import type { ExpiredSignal, InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import { decodeValue, isUnreadableData, type WorkflowCodec } from '../../core/records/workflow-codec.js';
+import type { ExpiredSignal } from '../../ports/workflow-store.js';
 import type { EventMessage } from '../events/event-message.js';
 import { toExpiredEvent } from '../intake/expired-events.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
@@ -13,7 +13,7 @@ import type { WorkflowRecords } from '../records/workflow-records.js';
 const LOST_EVENT_WARNING =
   'workflow event expired unread, and cannot become a dead letter; send it again if it is still needed';
 
-export interface ExpiryDependencies extends Pick<IntakeDependencies, 'logger' | 'outgoing' | 'retentionMs'> {
+export interface ExpiryDependencies extends Pick<IntakeDependencies, 'logger' | 'outgoing'> {
   readonly ownNames: readonly string[];
   /** @returns whether the broker has confirmed it */
   publishExpiredEvent(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean>;
@@ -27,18 +27,17 @@ export async function settleExpiredEvents(
   deps: ExpiryDependencies,
 ): Promise<void> {
   for await (const page of bufferedSignals.expiredPages(nowMs)) {
-    const isSettled = await Promise.all(page.map((signal) => settle(signal, nowMs, deps)));
+    const isSettled = await Promise.all(page.map((signal) => settle(signal, deps)));
     await bufferedSignals.delete(page.filter((_, index) => isSettled[index]));
     await deps.yieldToEventLoop();
   }
 }
 
 /** @returns whether the signal may be deleted */
-async function settle({ key, event }: ExpiredSignal, nowMs: number, deps: ExpiryDependencies): Promise<boolean> {
-  const { logger, ownNames, retentionMs } = deps;
-  const about = { workflow: key?.name, id: key?.id, name: event.name, eventId: event.eventId };
+async function settle({ key, event }: ExpiredSignal, deps: ExpiryDependencies): Promise<boolean> {
+  const { logger, ownNames } = deps;
   if (key === undefined) {
-    logger.warn(LOST_EVENT_WARNING, about);
+    logger.warn(LOST_EVENT_WARNING, { name: event.name, eventId: event.eventId });
     return true;
   }
   if (isInternalRecord(key)) {
@@ -48,19 +47,17 @@ async function settle({ key, event }: ExpiredSignal, nowMs: number, deps: Expiry
     return true;
   }
   if (!ownNames.includes(key.name)) return false;
-  try {
-    return await publish(key, event, deps);
-  } catch (error) {
-    if (!isUnreadableData(error)) throw error;
-    // Another worker may have the codec's key, unless it has been destroyed.
-    if (event.atMs > nowMs - retentionMs) return false;
-    logger.warn(LOST_EVENT_WARNING, { ...about, error });
-    return true;
-  }
+  const payload = decodeIfReadable(event.payload, deps.outgoing.audience?.workflowCodec);
+  const expired = toExpiredEvent(key, { ...event, payload });
+  return expired === undefined || deps.publishExpiredEvent(key.name, expired, event.context);
 }
 
-async function publish(key: WorkflowKey, stored: InboxEvent, deps: ExpiryDependencies): Promise<boolean> {
-  const payload = decodeValue(stored.payload, deps.outgoing.audience?.workflowCodec);
-  const event = toExpiredEvent(key, { ...stored, payload });
-  return event === undefined || deps.publishExpiredEvent(key.name, event, stored.context);
+/** Without the codec's key, the dead letter gets the payload as it was stored, and its redrive decodes it. */
+function decodeIfReadable(stored: unknown, codec: WorkflowCodec | undefined): unknown {
+  try {
+    return decodeValue(stored, codec);
+  } catch (error) {
+    if (!isUnreadableData(error)) throw error;
+    return stored;
+  }
 }

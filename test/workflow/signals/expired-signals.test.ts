@@ -63,6 +63,30 @@ it.each([
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: ['card 4242', 'no other'] });
 });
 
+it('a signal whose key was removed becomes a dead letter, which a redrive delivers once the key is back', async () => {
+  const { fleet, release, start, redrive } = await startShop('paid', testCodec('k1'));
+  await fleet.workflows.signal('order', 'A', 'paid', 'card 4242');
+  await fleet.deploy({
+    workflowCodec: testCodec('k2'),
+    workflows: { ...release.workflows, retentionMs: hours(25) },
+  });
+  await fleet.advanceBy(hours(27));
+  expect(fleet.deadLetters(events)).toMatchObject([{ reason: expect.stringContaining('did not start within') }]);
+  const handle = await start();
+
+  await redrive();
+
+  const letters = fleet.deadLetters(events);
+  expect(letters.at(-1)?.reason).toMatch(/"workflowCodec" cannot decode.*k1/);
+  expect(JSON.stringify(letters)).not.toContain('card 4242');
+  expect((await handle.describe())?.status).toBe('running');
+
+  await fleet.deploy({ ...release, workflowCodec: testCodec('k2', 'k1') });
+  await redrive();
+
+  expect((await fleet.workflows.describe('order', 'A'))?.result).toEqual(['card 4242', 'no other']);
+});
+
 it('a signal that a trigger has sent reaches a run that starts days later only by a redrive', async () => {
   const { fleet, start, redrive } = await startShop();
   await fleet.publish(payments, { orderId: 'A', cents: 500 });

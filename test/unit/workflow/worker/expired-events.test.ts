@@ -9,14 +9,12 @@ import { testCodec } from '../../../support/workflow/test-codec.js';
 import { SILENT_LOGGER } from '../../../support/workflow/worker-parts.js';
 
 const ORDER = { name: 'order', id: 'a' };
-const RETENTION_MS = 1_000;
 const encrypted = { payload: encodeValue(1, testCodec()) };
 
 interface Case {
   readonly name: string;
   readonly key?: WorkflowKey;
   readonly event?: Partial<WorkflowEvent>;
-  readonly nowMs?: number;
   readonly isBrokerDown?: true;
   readonly fate: 'published' | 'reported' | 'deleted' | 'kept';
 }
@@ -25,12 +23,12 @@ it.each<Case>([
   { name: 'signals', fate: 'published' },
   { name: 'signals that the broker rejects', isBrokerDown: true, fate: 'kept' },
   { name: 'signals of another service', key: { name: 'invoice', id: 'a' }, fate: 'kept' },
-  { name: 'signals whose key is missing', event: encrypted, fate: 'kept' },
-  { name: 'signals whose key stays missing', event: encrypted, nowMs: RETENTION_MS, fate: 'reported' },
+  { name: 'signals whose key is missing', event: encrypted, fate: 'published' },
   { name: 'updates', event: { name: 'pulsework/update/add' }, fate: 'deleted' },
   { name: 'answers for a callback key', key: recordKeyOf('callbackKey', 'order', 'a'), fate: 'reported' },
   { name: 'events of a limiter', key: recordKeyOf('limiter', 'order', 'a'), fate: 'deleted' },
-])('more than a page of expired $name are $fate', async ({ key = ORDER, event, nowMs = 1, isBrokerDown, fate }) => {
+])('more than a page of expired $name are $fate', async ({ key = ORDER, event, isBrokerDown, fate }) => {
+  const nowMs = 1;
   const { records, store } = await memoryRecords();
   const count = 101;
   for (let index = 0; index < count; index++) {
@@ -47,7 +45,6 @@ it.each<Case>([
     logger: { ...SILENT_LOGGER, warn },
     outgoing: { fullName: String, maxMessageBytes: () => Infinity },
     ownNames: ['order'],
-    retentionMs: RETENTION_MS,
     publishExpiredEvent: async () => !isBrokerDown && ++published > 0,
     yieldToEventLoop: async () => undefined,
   });
