@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { PulseworkError, defer, hours, poison, retryAfter, seconds } from '../../../src/index.js';
 import { runFactsOf } from '../../../src/dashboard/routes/run-facts.js';
+import { performAction } from '../../../src/operations/workflows/actions.js';
 import { MAX_SELECTED_WORKFLOWS, selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { selectForDeletion } from '../../../src/operations/workflows/bulk-delete.js';
 import { describeCancelledChildren } from '../../../src/operations/workflows/bulk-eligibility.js';
@@ -324,6 +325,55 @@ it('the dashboard does not read the inbox of a run that has ended', async () => 
   expect(inbox).not.toHaveBeenCalled();
 });
 
+describe('two simultaneous forks under one id', () => {
+  async function withShippedOrder() {
+    const effects: string[] = [];
+    const opened = await withOrder(async (flow) => {
+      for (const step of ['pack', 'ship']) await flow.step(step, () => effects.push(step));
+    });
+    effects.length = 0;
+    return { ...opened, effects };
+  }
+
+  it('tell the operator whose fork has not started', async () => {
+    const { fleet, client, effects } = await withShippedOrder();
+    const fork = (from: string) =>
+      performAction(client, { name: 'order', id: 'a' }, { kind: 'fork', id: 'b', from }).then(
+        ({ outcome }) => outcome,
+        (error: Error) => error.message,
+      );
+
+    const outcomes = await fleet.run(Promise.all([fork('ship'), fork('pack')]));
+    await fleet.advanceBy(seconds(1));
+
+    expect(outcomes.toSorted()).toEqual(['forked', expect.stringMatching(/"b" already exists.*nothing was started/)]);
+    expect(effects).toEqual(outcomes[0] === 'forked' ? ['ship'] : ['pack', 'ship']);
+  });
+
+  it('both resolve in code, where a repeated call has no effect', async () => {
+    const { fleet, client, effects } = await withShippedOrder();
+    const fork = () => client.fork('order', 'a', { id: 'b', from: 'ship' });
+
+    expect(await fleet.run(Promise.all([fork(), fork()]))).toMatchObject([{ id: 'b' }, { id: 'b' }]);
+    await fleet.advanceBy(seconds(1));
+
+    expect(effects).toEqual(['ship']);
+  });
+});
+
+it("an operator's fork does not copy a workflow that has taken the id during the confirmation", async () => {
+  const { fleet, client } = await withOrder((flow) => flow.step('pack', () => 1));
+  const replace = async () => {
+    await client.delete('order', 'a');
+    await (await client.start('order', { id: 'a', input: null })).result();
+  };
+
+  await expect(
+    fleet.run(performAction(client, { name: 'order', id: 'a' }, { kind: 'fork', id: 'b', from: 'pack' }, replace)),
+  ).rejects.toThrow('was replaced or deleted');
+  expect(await client.describe('order', 'b')).toBeUndefined();
+});
+
 describe('a bulk fork', () => {
   const FORK = { from: 'pack', withSignals: true };
   const packing: Code = (flow) => flow.step('pack', () => 1);
@@ -372,7 +422,7 @@ describe('a bulk fork', () => {
   it('stops if the store fails', async () => {
     const { fleet, operations, client } = await withOrder(packing);
     const { workflows } = await fleet.run(selectOriginals(operations, { name: 'order' }, FORK));
-    vi.spyOn(client, 'fork').mockRejectedValue(STORE_DOWN);
+    vi.spyOn(client, 'forkRecord').mockRejectedValue(STORE_DOWN);
 
     await expect(fleet.run(forkOriginals(operations, workflows, FORK))).rejects.toBe(STORE_DOWN);
   });
