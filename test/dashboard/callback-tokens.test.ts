@@ -1,6 +1,6 @@
 // Whoever has a token can answer its callback, so a read-only dashboard shows none.
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
-import { expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { hideTokens } from '../../src/dashboard/http/hidden-tokens.js';
 import { createToken } from '../../src/workflow/events/callback-tokens.js';
@@ -62,3 +62,29 @@ it.each(['WyIa', 'WyJ', Buffer.from('["a","').toString('base64url')])(
     expect(decodedLength).toBeLessThan(20 * text.length);
   },
 );
+
+describe('a JWT', () => {
+  const token = createToken({ name: 'job', id: 'a' });
+  const masked = token.slice(0, -24) + '*'.repeat(24);
+  const encode = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  const linkWith = (claims: object) =>
+    `https://example.com/approve?jwt=${encode({ alg: 'HS256' })}.${encode(claims)}.${'sig-_'.repeat(9)}`;
+
+  // Only the URL-safe alphabet has the "_" and "-" that encode these claims.
+  it.each(['', '???', 'a???', 'ab???', '~~~', 'Zürich ???'])('hides a token that follows the claim %j', (note) => {
+    expect(hideTokens(linkWith({ note, token })).toString()).toBe(linkWith({ note, token: masked }));
+  });
+
+  it('hides a token when it is inside a binary value', () => {
+    const bodyWith = (text: string) =>
+      JSON.stringify({ base64: Buffer.from(linkWith({ note: '???', token: text })).toString('base64') });
+
+    expect(hideTokens(bodyWith(token)).toString()).toBe(bodyWith(masked));
+  });
+
+  it('is unchanged if it has no token', () => {
+    const link = linkWith({ note: '???', subject: 'a customer with a long enough name' });
+
+    expect(hideTokens(link).toString()).toBe(link);
+  });
+});
