@@ -4,6 +4,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Field } from './layout.js';
 import { address } from './router.js';
 import { Store, useStore } from './store.js';
+import { trimForm } from './trimmed-form.js';
 import './search-form.css';
 
 export type Filters = Readonly<Record<string, string>>;
@@ -41,9 +42,7 @@ export function SearchForm({ values, onSearch, class: className = '', children }
     isEdited.set(currentTarget.matches(':invalid') || contentOf(currentTarget) !== applied.current);
   const submit = (event: Event): void => {
     event.preventDefault();
-    const data = new FormData();
-    for (const [name, value] of new FormData(event.target as HTMLFormElement)) data.set(name, (value as string).trim());
-    onSearch(data);
+    onSearch(trimForm(new FormData(event.target as HTMLFormElement)));
     setSearchCount(searchCount + 1);
   };
   return (

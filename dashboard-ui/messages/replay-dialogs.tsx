@@ -11,6 +11,7 @@ import { Field, Notice } from '../frame/layout.js';
 import { Preview } from '../frame/preview.js';
 import { useSession } from '../frame/session.js';
 import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
+import { trimForm } from '../frame/trimmed-form.js';
 import { ReplayOutcome, ReplaySelection, useReplayJob } from './replay-result.js';
 
 const LABEL_BY_SWITCH = {
@@ -24,7 +25,7 @@ export function ReplayAction({ handlers }: { readonly handlers: readonly string[
   const [countId, setCountId] = useState<string>();
   const start = async (form: FormData): Promise<void> => {
     const switches = Object.fromEntries(Object.keys(LABEL_BY_SWITCH).map((name) => [name, form.has(name)]));
-    const job = await post<ReplayJob>('replay', { ...readFormWithRange(form), ...switches });
+    const job = await post<ReplayJob>('replay', { ...readFormWithRange(trimForm(form)), ...switches });
     if (job.dryRun === true) setCountId(job.id);
   };
   return (

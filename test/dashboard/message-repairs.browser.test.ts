@@ -48,6 +48,19 @@ it('a counted replay runs with one click, with the same handler, range and maske
   expect(await page.getByRole('main').innerText()).not.toContain('tok_1');
 });
 
+it('the Replay form ignores the spaces around a pasted key, and keeps those inside it', async (context) => {
+  const { page, dialog, click, publish, expectState, ledger } = await openService(context, '/messages');
+  await publish('k1', 'k 1');
+  await expectState('k 1', 'audit', 'acknowledged');
+
+  await fillInReplay(page, 'audit', { Key: ' k 1 ' });
+  await click('Start');
+  await dialog.getByRole('button', { name: 'Replay 1 message' }).click();
+
+  await page.getByText('Replayed 1 of 1').waitFor();
+  expect(ledger.audit.toSorted()).toEqual(['k 1', 'k 1', 'k1']);
+});
+
 it('the second click of a double click on Start does not confirm the count that appears under it', async (context) => {
   const { page, dialog, click, call, publish, expectState } = await openService(context, '/messages');
   await publish('k1');
