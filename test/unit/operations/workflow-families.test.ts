@@ -340,7 +340,7 @@ describe('two simultaneous forks under one id', () => {
     const fork = (from: string) =>
       performAction(client, { name: 'order', id: 'a' }, { kind: 'fork', id: 'b', from }).then(
         ({ outcome }) => outcome,
-        (error: Error) => error.message,
+        (error: unknown) => String(error),
       );
 
     const outcomes = await fleet.run(Promise.all([fork('ship'), fork('pack')]));
