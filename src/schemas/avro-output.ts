@@ -6,6 +6,9 @@ const MAX_VARINT_BYTES = 10;
 const MAX_DOUBLE_MAGNITUDE = 2 ** 51;
 /** For a longer text, the native encoder makes up for the cost of its call. */
 const MAX_COPIED_TEXT_LENGTH = 48;
+/** The largest length that takes one byte. */
+const MAX_COPIED_TEXT_BYTES = 63;
+const MAX_BYTES_PER_CODE_UNIT = 3;
 
 export class AvroOutput {
   /** How many records are being written, each inside the one before. */
@@ -59,19 +62,31 @@ export class AvroOutput {
     this.#length += 8;
   }
 
-  /** @returns false, and writes nothing, unless the text is short and ASCII */
-  tryWriteAscii(text: string): boolean {
+  /** @returns false, and writes nothing, unless the text is short and has no surrogate */
+  tryWriteShortText(text: string): boolean {
     const { length } = text;
     if (length > MAX_COPIED_TEXT_LENGTH) return false;
-    const buffer = this.#reserve(1 + length);
+    const buffer = this.#reserve(1 + MAX_BYTES_PER_CODE_UNIT * length);
     const start = this.#length + 1;
+    let end = start;
     for (let index = 0; index < length; index++) {
       const code = text.charCodeAt(index);
-      if (code > 0x7f) return false;
-      buffer[start + index] = code;
+      if (code < 0x80) {
+        buffer[end++] = code;
+      } else if (code < 0x800) {
+        buffer[end++] = 0xc0 | (code >> 6);
+        buffer[end++] = 0x80 | (code & 0x3f);
+      } else if (code < 0xd800 || code > 0xdfff) {
+        buffer[end++] = 0xe0 | (code >> 12);
+        buffer[end++] = 0x80 | ((code >> 6) & 0x3f);
+        buffer[end++] = 0x80 | (code & 0x3f);
+      } else {
+        return false;
+      }
     }
-    buffer[start - 1] = length << 1;
-    this.#length = start + length;
+    if (end - start > MAX_COPIED_TEXT_BYTES) return false;
+    buffer[start - 1] = (end - start) << 1;
+    this.#length = end;
     return true;
   }
 

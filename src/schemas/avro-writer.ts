@@ -104,7 +104,7 @@ class WriterFactory {
       if (keys.length > 0) output.writeInt(keys.length);
       for (let index = 0; index < keys.length; index++) {
         const key = keys[index] as string;
-        if (!output.tryWriteAscii(key)) output.writeString(key);
+        if (!output.tryWriteShortText(key)) output.writeString(key);
         writePart(key, items[index], writeItem, output);
       }
       // The error of an item comes first, as in the general conversion.
@@ -179,7 +179,7 @@ function generalWriter(type: AvroType): Write {
 }
 
 function writeText(text: string, output: AvroOutput): void {
-  if (!output.tryWriteAscii(text)) output.writeString(checkWellFormed(text));
+  if (!output.tryWriteShortText(text)) output.writeString(checkWellFormed(text));
 }
 
 /** A value that is already in Avro's form skips its conversion. */

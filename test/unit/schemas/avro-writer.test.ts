@@ -109,6 +109,18 @@ it.each(['int', 'long', 'float', 'double', 'string', 'bytes'])('a %s has the sam
   ).toEqual([]);
 });
 
+it('a short text has the same bytes at each limit of UTF-8, and of a length that takes one byte', () => {
+  const codes = [0, 0x7f, 0x80, 0x7ff, 0x800, 0xd7ff, 0xd800, 0xdfff, 0xe000, 0xffff];
+  const values = codes.flatMap((code) =>
+    [1, 21, 22, 31, 32, 48].flatMap((count) =>
+      ['', 'A'].map((end) => ({ text: String.fromCodePoint(code).repeat(count) + end, after: 1 })),
+    ),
+  );
+  const schema = buildRecordSchema('avro', record('Root', { text: 'string', after: 'int' }), undefined);
+
+  expect(findDifferences(schema, values)).toEqual([]);
+});
+
 it('a payload is not changed by a later one, a rejected one, or one that a getter encodes', () => {
   const codec = avroCodec(record('Pair', { a: 'string', b: 'string' }));
   const first = codec.encode({ a: 'one', b: 'two' });
