@@ -2,7 +2,8 @@
 //
 // Plain data is copied. An instance with methods stays shared, because its private fields cannot be copied, and a
 // validator or a codec may need them. Its visible state is recorded too, and is published if the instance has changed.
-// A custom codec may read anything, so it shares every object that a copy would not reproduce.
+// A custom codec may read anything, so it shares every object that a copy would not reproduce. An object with fields that
+// are not enumerable stays shared too, if those fields can reach the message.
 import { declaresMembers, hasToJson, isRawJson, tagOf } from '../base/hidden-content.js';
 import type { Codec } from './codec.js';
 import type { MessageOptions } from './message.js';
@@ -14,6 +15,7 @@ const MAX_UNRECORDED_PARTS = 64;
 
 interface Destination {
   readonly codec: Codec;
+  readonly encode?: 'input' | 'output' | undefined;
 }
 
 export interface CopiedMessage<T extends Destination = Destination> {
@@ -39,7 +41,7 @@ export function createMessage<T extends Destination>(
 ): CopiedMessage<T> {
   try {
     const options = givenOptions === undefined ? {} : (new Copier('fields').copy(givenOptions) as MessageOptions);
-    const copier = new Copier('shared', isCustom(topic.codec));
+    const copier = new Copier('shared', readerOf(topic));
     const payload = copier.copy(given);
     if (copier.shared === undefined) return { topic, payload, options };
     const instances = [...copier.shared];
@@ -63,7 +65,7 @@ export function asItWasMade<M extends CopiedMessage>(message: M, isEqual: (a: un
     if (!isEqual(current[index], states[index])) stateByChanged.set(instance, states[index]);
   }
   if (stateByChanged.size === 0) return message;
-  return { ...message, payload: new Copier('shared', isCustom(topic.codec), stateByChanged).copy(payload) };
+  return { ...message, payload: new Copier('shared', readerOf(topic), stateByChanged).copy(payload) };
 }
 
 function recordStates({ codec }: Destination, instances: readonly object[]): unknown[] {
@@ -71,8 +73,13 @@ function recordStates({ codec }: Destination, instances: readonly object[]): unk
   return instances.map((instance) => copier.copy(instance));
 }
 
-function isCustom({ writesPlainJson, pulsar }: Codec): boolean {
-  return writesPlainJson !== true && pulsar === undefined;
+/** The code that reads the most of a payload while it builds the message. */
+type Reader = 'json' | 'schema-codec' | 'validator' | 'custom-codec';
+
+function readerOf({ codec: { writesPlainJson, pulsar }, encode }: Destination): Reader {
+  if (writesPlainJson !== true && pulsar === undefined) return 'custom-codec';
+  if (encode === 'output') return 'validator';
+  return writesPlainJson === true ? 'json' : 'schema-codec';
 }
 
 /** What becomes of an instance with methods: itself, a copy of its visible fields, or the result of its `toJSON`. */
@@ -83,14 +90,14 @@ type Fields = Record<string, unknown>;
 class Copier {
   shared: Set<object> | undefined;
   readonly #instanceForm: InstanceForm;
-  readonly #isForCustomCodec: boolean;
+  readonly #reader: Reader;
   #partCount = 0;
   /** Ends cycles. */
   #copyByOriginal: Map<object, unknown> | undefined;
 
-  constructor(instanceForm: InstanceForm, isForCustomCodec: boolean = false, replacements?: Map<object, unknown>) {
+  constructor(instanceForm: InstanceForm, reader: Reader = 'json', replacements?: Map<object, unknown>) {
     this.#instanceForm = instanceForm;
-    this.#isForCustomCodec = isForCustomCodec;
+    this.#reader = reader;
     this.#copyByOriginal = replacements;
   }
 
@@ -99,11 +106,24 @@ class Copier {
     const known = this.#copyByOriginal?.get(value);
     if (known !== undefined) return known;
     const prototype = Object.getPrototypeOf(value) as object | null;
-    if (!hasToJson(value) && !(this.#isForCustomCodec && hasFieldsThatCopyDrops(value, prototype))) {
-      if (prototype === Object.prototype) return this.#copyFields(value, { ...value });
-      if (prototype === Array.prototype) return this.#copyItems(value as readonly unknown[]);
+    const isPlain = prototype === Object.prototype || prototype === Array.prototype;
+    if (!isPlain || hasToJson(value) || this.#wouldLoseFields(value)) {
+      return this.#copyBuiltIn(value, prototype) ?? this.#copyInstance(value, prototype);
     }
-    return this.#copyBuiltIn(value, prototype) ?? this.#copyInstance(value, prototype);
+    return prototype === Array.prototype
+      ? this.#copyItems(value as readonly unknown[])
+      : this.#copyFields(value, { ...value });
+  }
+
+  /** A copy lacks the named fields of an array, and the fields that are not enumerable. */
+  #wouldLoseFields(value: object): boolean {
+    if (this.#reader === 'json') return false;
+    if (!Array.isArray(value)) return Reflect.ownKeys(value).length > Object.keys(value).length;
+    return this.#reader !== 'schema-codec' && Object.keys(value).length > value.length;
+  }
+
+  #mustShare(value: object, prototype: object | null): boolean {
+    return this.#reader === 'custom-codec' || hasToJson(value) || hasMethods(prototype) || this.#wouldLoseFields(value);
   }
 
   #copyBuiltIn(value: object, prototype: object | null): object | undefined {
@@ -118,7 +138,7 @@ class Copier {
   }
 
   #copyInstance(value: object, prototype: object | null): unknown {
-    if (this.#instanceForm === 'shared' && (this.#isForCustomCodec || hasToJson(value) || hasMethods(prototype))) {
+    if (this.#instanceForm === 'shared' && this.#mustShare(value, prototype)) {
       (this.shared ??= new Set()).add(value);
       return value;
     }
@@ -167,12 +187,6 @@ class Copier {
     if (++this.#partCount <= MAX_UNRECORDED_PARTS) return;
     (this.#copyByOriginal ??= new Map()).set(original, copy);
   }
-}
-
-/** The named fields of an array, and the fields of a literal that are not enumerable. */
-function hasFieldsThatCopyDrops(value: object, prototype: object | null): boolean {
-  if (prototype === Array.prototype) return Object.keys(value).length > (value as readonly unknown[]).length;
-  return prototype === Object.prototype && Reflect.ownKeys(value).length > Object.keys(value).length;
 }
 
 /** Whether a class or one of its base classes has methods or getters. Those of `Object` do not count. */

@@ -1,6 +1,7 @@
 // A published value arrives as JSON.stringify writes it and with its content, or is rejected, on every route.
 import fc from 'fast-check';
 import { defineHandler, minutes, success, textCodec, topic, type OutgoingMessage } from 'pulsework';
+import { avroCodec } from 'pulsework/avro';
 import { memoryOutbox, testRuntime } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -284,6 +285,27 @@ it.each<[string, unknown, (value: never) => unknown]>([
   const custom = topic('outputs', { codec: { name: 'custom', encode, decode: (): unknown => 0 } });
 
   expect(await publishedBy(() => [custom.message(value)])).toMatchObject([{ payload: 'true' }]);
+});
+
+const HIDDEN_COUNT = { count: { value: 9 } };
+
+it.each<[string, object]>([
+  ['a field that is not enumerable', Object.defineProperties({}, HIDDEN_COUNT)],
+  ['such a field of an object without a prototype', Object.create(null, HIDDEN_COUNT) as object],
+  ['a named field of an array', Object.assign([1], { count: 9 })],
+])('a validator whose output is published receives %s', async (_, rows) => {
+  const payload = z.custom<{ count?: number }>().transform(({ count }) => ({ count }));
+  const counts = topic('outputs', { payload, encode: 'output' });
+
+  expect(await publishedBy(() => [counts.message(rows)])).toMatchObject([{ payload: '{"count":9}' }]);
+});
+
+it('the Avro codec receives a field that is not enumerable', () => {
+  const fields = [{ name: 'count', type: ['null', 'int'], default: null }];
+  const codec = avroCodec({ type: 'record', name: 'Page', fields });
+  const { payload } = topic('outputs', { codec }).message(Object.defineProperties({}, HIDDEN_COUNT));
+
+  expect(codec.decode(codec.encode(payload))).toEqual({ count: 9 });
 });
 
 const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
