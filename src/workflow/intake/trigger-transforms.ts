@@ -1,5 +1,6 @@
-// A workflow parses its stored input and signals. If a trigger's topic has the same transform, and a second run of it
-// would change its output, the event therefore holds the payload as it was before the first run.
+// A workflow parses its stored input and signals. If a trigger's topic has the same schema, and a second run of it would
+// change its output, the event therefore holds the payload as it was before the first run. Two schemas whose transforms
+// agree on a value may or may not both be meant to run, so such a message is rejected.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { withKnownFields } from '../releases/input-fields.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
@@ -12,10 +13,8 @@ import {
   describeSecondTransform,
   findRepeatedTransforms,
   findTransformedFields,
-  withoutTransforms,
-  type TransformedField,
 } from '../values/transformed-fields.js';
-import { valueAt, type ValuePath } from '../values/value-paths.js';
+import { valueAt } from '../values/value-paths.js';
 
 interface TriggerPayload {
   /** The output of the topic's schema. */
@@ -23,7 +22,7 @@ interface TriggerPayload {
   readonly readUnparsed: () => Promise<unknown>;
 }
 
-/** @throws TypeError if a function of the trigger passes on a value that would be transformed twice */
+/** @throws TypeError if a value would be transformed twice */
 export async function withoutRepeatedTransform(
   event: EventMessage,
   trigger: TriggerById,
@@ -43,17 +42,11 @@ export async function withoutRepeatedTransform(
   const stored = valueAt(event, [field]);
   if (!('parsed' in (await parseOnce(schema, stored)))) return event;
   const earlier = findTransformedFields(await payload.readUnparsed(), payload.output);
-  const repeated = await findRepeatedTransforms(schema, stored, earlier);
-  const [path] = repeated;
+  const [path] = await findRepeatedTransforms(schema, stored, earlier);
   if (path === undefined) return event;
-  if (map === undefined) return { ...event, [field]: withoutTransforms(stored, fieldsAt(repeated, earlier)) };
+  const subject = map === undefined ? 'the payload' : `the value from the "${field}" function of a trigger`;
   const remedy = "keep the transform in only one of the schemas of the trigger's topic and of the workflow";
-  throw new TypeError(`the value from the "${field}" function of a trigger ${describeSecondTransform(path, remedy)}`);
-}
-
-function fieldsAt(paths: readonly ValuePath[], fields: readonly TransformedField[]): readonly TransformedField[] {
-  const wanted = new Set(paths.map((path) => JSON.stringify(path)));
-  return fields.filter(({ path }) => wanted.has(JSON.stringify(path)));
+  throw new TypeError(`${subject} ${describeSecondTransform(path, remedy)}`);
 }
 
 /** Keeps the defaults that the trigger has seen, and drops unknown fields, unless that changes the schema's output. */

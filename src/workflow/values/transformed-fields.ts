@@ -41,7 +41,7 @@ export async function findRepeatedTransforms(
   return suspects.flatMap(({ path, before }) => (valueAt(output, path) === before ? [path] : []));
 }
 
-export function withoutTransforms(value: unknown, fields: readonly Omit<TransformedField, 'after'>[]): unknown {
+function withoutTransforms(value: unknown, fields: readonly Omit<TransformedField, 'after'>[]): unknown {
   return fields.reduce((restored, { path, before }) => withValueAt(restored, path, before), value);
 }
 

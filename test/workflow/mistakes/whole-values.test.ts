@@ -217,15 +217,27 @@ describe('a transform from euros to cents', () => {
     return { fleet, record: await fleet.workflows.describe('order', 'A') };
   }
 
-  it('runs once if the topic of a trigger has it too', async () => {
-    const { record } = await afterMessage({ input: Plan, triggers: [startOn(plans, { id })] }, async (_, plan) => plan);
+  it('runs once if the topic of a trigger has the same schema', async () => {
+    const triggers = [startOn(topic('plans', { payload: Plan }), { id })];
+    const { record } = await afterMessage({ input: Plan, triggers }, async (_, plan) => plan);
 
     expect(record?.result).toEqual({ month: 1, amount: 500 });
   });
 
-  it("starts no run if a trigger's function passes on the cents", async () => {
-    const triggers = [startOn(plans, { id, input: ({ payload }) => ({ ...payload }) })];
-    const { fleet, record } = await afterMessage({ input: Plan, triggers }, async (_, plan) => plan);
+  const withFee = z.object({ month: z.number(), amount: z.number().transform((cents) => cents + 495) });
+
+  it.each([
+    { cause: "the schema of a trigger's topic has it too", trigger: startOn(plans, { id }) },
+    {
+      cause: "another transform of a trigger's topic has the same result",
+      trigger: startOn(topic('plans', { payload: withFee }), { id }),
+    },
+    {
+      cause: "a trigger's function passes on the cents",
+      trigger: startOn(plans, { id, input: ({ payload }) => ({ ...payload }) }),
+    },
+  ])('starts no run if $cause', async ({ trigger }) => {
+    const { fleet, record } = await afterMessage({ input: Plan, triggers: [trigger] }, async (_, plan) => plan);
 
     expect(record).toBeUndefined();
     expect(fleet.logs.map(({ fields }) => String(fields['error'] ?? fields['reason'])).join()).toContain(REMEDY);
