@@ -16,6 +16,8 @@ export type ErrorSubcode =
   | 'RECORDED_VALUE_MISMATCH'
   /** Workflow code has thrown a programming error. */
   | 'WORKFLOW_CODE_THREW'
+  /** Workflow code would go on with a wrong value, or lose work. The run's timeout waits for the correction. */
+  | 'WORKFLOW_MISTAKE'
   /** The determinism guard has blocked a call. */
   | 'NOT_DETERMINISTIC'
   /** Workflow code awaits something outside a step. */

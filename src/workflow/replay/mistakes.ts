@@ -1,6 +1,7 @@
 // Blocks a run whose code would go on with a wrong value, lose work, or undo work because of a mistake. Releases up to
 // 1.9.0 let such code run on, so a mistake counts only in a turn that the journal does not show to be finished.
 import { hasErrorClass } from '../../core/base/error-class.js';
+import type { ErrorSubcode } from '../../core/base/error-subcodes.js';
 import { isError, toError } from '../../core/base/errors.js';
 import { findRefusedValue } from '../../core/base/refused-value.js';
 import { FORMAT_BY_FEATURE } from '../../core/records/journal-features.js';
@@ -23,7 +24,7 @@ interface MistakeHost {
   readonly promises: PromiseScope;
   readonly isInWorkflowCode: boolean;
   problem: Error | undefined;
-  blockOnMisuse(sentence: string): void;
+  blockOnMisuse(sentence: string, subcode?: ErrorSubcode): void;
 }
 
 export class Mistakes {
@@ -67,7 +68,7 @@ export class Mistakes {
   block(problem: string | Error): boolean {
     const { turn, commands, recordedCommands } = this.#host;
     if (turn <= this.#lastFinishedTurn || commands.length < recordedCommands.length) return false;
-    this.#host.problem ??= typeof problem === 'string' ? replayDivergedError(problem) : problem;
+    this.#host.problem ??= typeof problem === 'string' ? replayDivergedError(problem, 'WORKFLOW_MISTAKE') : problem;
     this.#onBlocked();
     return true;
   }
@@ -107,7 +108,7 @@ export class Mistakes {
       this.block(sentence);
       return;
     }
-    this.#host.blockOnMisuse(sentence);
+    this.#host.blockOnMisuse(sentence, 'WORKFLOW_MISTAKE');
     this.#onBlocked();
     throw replayDivergedError(sentence);
   }

@@ -1,5 +1,6 @@
 // Answers `flow.patched`. A patch applies unless the code has already finished the turn without it. The journal names
 // each patch and its turn, so one patch can be removed without affecting another.
+import type { ErrorSubcode } from '../../core/base/error-subcodes.js';
 import { entriesOfKind, decodeEntry, type EntryOfKind } from '../../core/records/decoded-entry.js';
 import {
   createPatchEntry,
@@ -26,7 +27,7 @@ export interface PatchHost {
   readonly workflow: DeclaredWorkflow;
   readonly turn: number;
   readonly isInWorkflowCode: boolean;
-  block(sentence: string): void;
+  block(sentence: string, subcode?: ErrorSubcode): void;
   blockOnMisuse(sentence: string): void;
 }
 
@@ -124,7 +125,8 @@ export class RecordedPatches implements Patches {
     const { patches } = this.#host.workflow.options;
     if (name === LARGE_HISTORY_PATCH || patches?.current?.includes(name) === true) return;
     if (patches === undefined && !isNew) return;
-    this.#host.block(`flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`);
+    const sentence = `flow.patched(${JSON.stringify(name)}) is not declared; add the name to "patches.current"`;
+    this.#host.block(sentence, 'WORKFLOW_MISTAKE');
   }
 
   #decide(name: string, turn: number): boolean {

@@ -1,5 +1,6 @@
 // Applies a workflow's schemas to the input, signals, updates and results that its code receives.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { ErrorSubcode } from '../../core/base/error-subcodes.js';
 import { toError } from '../../core/base/errors.js';
 import {
   createInputEntry,
@@ -38,7 +39,7 @@ interface ValueHost extends Pick<JournalFormat, 'has'> {
   readonly workflow: DeclaredWorkflow;
   readonly record: WorkflowRecord;
   readonly commands: readonly Command[];
-  block(sentence: string): void;
+  block(sentence: string, subcode?: ErrorSubcode): void;
 }
 
 /** Reads a value that has no schema, without the promises that validation needs. */
@@ -100,7 +101,8 @@ export class ReceivedValues {
     const [path] = (await Promise.all(repeated)).flat();
     if (path === undefined) return false;
     const remedy = `the schema of its trigger's topic has run, so remove the transform from the "payload" option of the wait`;
-    this.#host.block(`the payload for ${JSON.stringify(wait.name)} ${describeSecondTransform(path, remedy)}`);
+    const sentence = `the payload for ${JSON.stringify(wait.name)} ${describeSecondTransform(path, remedy)}`;
+    this.#host.block(sentence, 'WORKFLOW_MISTAKE');
     return true;
   }
 

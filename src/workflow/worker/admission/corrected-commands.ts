@@ -46,7 +46,7 @@ export async function sendCorrectedValues(
     await execution.replay(amended());
   }
   if (execution !== blocked && isHistoryMismatchText(execution.problem?.message ?? '')) {
-    blocked.problem = replayDivergedError(REJECTION_STAYS);
+    blocked.problem = replayDivergedError(REJECTION_STAYS, 'WORKFLOW_MISTAKE');
     return blocked;
   }
   for (const correction of corrections) await record(leased, execution, correction, deps);

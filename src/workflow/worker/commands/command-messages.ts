@@ -75,7 +75,7 @@ function rejectedValueEntry({ redact }: Execution, at: number, error: unknown, a
 export function blockOnRefusedValue(execution: Execution, command: Command, error: unknown): boolean {
   if (findRefusedValue(error) === undefined) return false;
   const { message } = toRedactedJournalError(toError(error), execution.redact);
-  execution.block(`${describeCommand(command)} was not sent: ${message}`);
+  execution.block(`${describeCommand(command)} was not sent: ${message}`, 'WORKFLOW_MISTAKE');
   return true;
 }
 

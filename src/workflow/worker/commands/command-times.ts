@@ -11,7 +11,7 @@ export function blockOnMistakenTimes(execution: Execution, unrecorded: readonly 
   for (const command of unrecorded) {
     const times = timesOfCommand(command);
     const problem = times && describeMistakenTimes(times, execution.nowMs);
-    if (problem !== undefined) execution.block(`${describeCommand(command)}: ${problem}`);
+    if (problem !== undefined) execution.block(`${describeCommand(command)}: ${problem}`, 'WORKFLOW_MISTAKE');
   }
 }
 

@@ -4,6 +4,7 @@ import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-
 import type { WorkflowRecord } from '../../../ports/workflow-store.js';
 import { endsPause, isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
 import { itemsOfKind, type InboxItem } from '../../records/inbox-item.js';
+import { isMistake } from '../../records/mistake-blocks.js';
 import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isStep } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
@@ -38,17 +39,21 @@ export function extensionMsOf({ isHeld, totalMs }: TimeoutExtension): number {
   return isHeld ? Infinity : totalMs;
 }
 
-/** Returns a new extension if a hold has begun or ended. */
+/** Returns a new extension if a hold has begun or ended. A mistake in the code holds the run too. */
 export function extensionForHold(execution: Execution, inbox: Inbox, nowMs: number): TimeoutExtension | undefined {
-  if (workflowTimeoutMs(execution) === undefined || execution.problem !== undefined) return undefined;
-  const isHeld =
-    execution.open.some((each) => isStep(each) && each.kind === 'step' && each.attempt.kind === 'stuck') &&
-    !execution.isCancelled;
+  if (workflowTimeoutMs(execution) === undefined) return undefined;
+  const hasMistake = isMistake(execution.problem);
+  if (execution.problem !== undefined && !hasMistake) return undefined;
+  const isHeld = (hasMistake || hasHeldStep(execution)) && !execution.isCancelled;
   if (isHeld === (execution.timeoutExtensionMs === Infinity)) return undefined;
   const { totalMs, countedUntilMs } = storedExtension(execution.record, inbox);
   if (!isHeld) return { totalMs: totalMs + Math.max(0, nowMs - countedUntilMs), countedUntilMs: nowMs, isHeld };
   const sinceMs = Math.max(countedUntilMs, execution.nowMs, timeoutStartMs(execution.record));
   return sinceMs < (workflowDeadlineMs(execution) ?? 0) ? { totalMs, countedUntilMs: sinceMs, isHeld } : undefined;
+}
+
+function hasHeldStep({ open }: Execution): boolean {
+  return open.some((each) => isStep(each) && each.kind === 'step' && each.attempt.kind === 'stuck');
 }
 
 /** Returns a new extension if a pause has delayed work that was due before the deadline. */

@@ -6,6 +6,7 @@ import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow-stor
 import { isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
 import type { HistoryLimits } from '../../records/history-limits.js';
 import { childrenLeftBy, isChildOf } from '../../records/left-children.js';
+import { isBlockedByMistake } from '../../records/mistake-blocks.js';
 import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isChild } from '../../replay/commands/child.js';
 import { hasOpenEffectQuestion } from '../../rerun/stuck-retry.js';
@@ -74,9 +75,13 @@ export class HaltedChildren {
   }
 }
 
-/** Infinity unless the run is paused, is held, or asks about an unknown effect. A stuck compensation is not a hold. */
+/**
+ * Infinity unless the run is paused, is held, has a mistake, or asks about an unknown effect. A stuck compensation is not
+ * a hold.
+ */
 function haltedSinceMs({ record, journal }: WorkflowSnapshot): number {
   const lastEntryMs = Math.max(record.runStartedMs, journal.at(-1)?.atMs ?? 0);
+  if (isBlockedByMistake(record)) return lastEntryMs;
   const isHeld = record.waits.some(({ command }) => command === 'step');
   if (record.status === 'stuck' && (isHeld || hasOpenEffectQuestion(journal))) return lastEntryMs;
   return isParkedByPause(record) ? Math.max(lastEntryMs, pausedSinceMs(record) ?? 0) : Infinity;
