@@ -240,7 +240,10 @@ describe('`retry` of a waiting rollback', () => {
     await fleet.workflows.cancel('order', 'plain-2');
     await settle();
 
-    expect((await run('retry order plain-2 --dry-run')).stdout).toContain('the retry revives it');
+    expect(await run('retry order plain-2 --dry-run')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('was cancelled, and a retry would revive it'),
+    });
     const { code, stderr } = await run('retry-all order --status stuck --yes');
 
     await settle();

@@ -3,7 +3,8 @@ import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
 import { hasOpenPause } from '../pauses/pauses.js';
-import { decodeEvent } from '../records/inbox-item.js';
+import { decodeEvent, decodeEventFor } from '../records/inbox-item.js';
+import { hasReceivedCancellation } from '../records/received-cancellation.js';
 import { stuckStepsOf } from '../records/stuck-commands.js';
 import { COMPLETED_CHILD_REMEDY } from '../records/stuck-questions.js';
 import { describeRefusal } from '../rerun/refusal.js';
@@ -65,6 +66,12 @@ export function requireRetryable(run: WorkflowSnapshot, { from }: RerunChoice): 
   const { name, id, status } = run.record;
   const reject = (problem: string): Error => wrongStateError({ name, id }, problem);
   if (hasEnded(status) && status !== 'completed') return;
+  const waitsAtUnknownEffect = stuckStepsOf(run).some(({ kind }) => kind === 'unknown-effect');
+  if (waitsAtUnknownEffect && wasCancelled(run)) {
+    throw reject(
+      'was cancelled, and a retry would revive it; mark its step as failed or done, or terminate it first if it must go ahead',
+    );
+  }
   if (canRetryStuckRun(run)) {
     if (hasOpenPause(run.inbox.map(decodeEvent))) {
       throw reject('is paused, and a retry does not end a pause; use "unpause"');
@@ -74,7 +81,7 @@ export function requireRetryable(run: WorkflowSnapshot, { from }: RerunChoice): 
       'is stuck at a step that may have had its effect, and "from" would give that step a new idempotency key; retry it without "from"',
     );
   }
-  if (stuckStepsOf(run).some(({ kind }) => kind === 'unknown-effect')) {
+  if (waitsAtUnknownEffect) {
     throw reject(
       'is stuck, and cannot go forward because it has begun to undo its steps; mark its step as failed or done',
     );
@@ -85,6 +92,11 @@ export function requireRetryable(run: WorkflowSnapshot, { from }: RerunChoice): 
   throw reject(
     `is ${status}; only a failed, cancelled or terminated workflow can be retried, so ${ALTERNATIVE_TO_RETRY[status]}`,
   );
+}
+
+/** A cancellation that arrives during the rollback stays unread. */
+function wasCancelled({ record, journal, inbox }: WorkflowSnapshot): boolean {
+  return hasReceivedCancellation(journal) || inbox.some((event) => decodeEventFor(record, event).kind === 'cancel');
 }
 
 /** Even a fork that has failed or was deleted may have left work. Any `from` accepts that. */

@@ -3,6 +3,7 @@ import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.j
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import { findVersion } from '../define/runnable-workflow.js';
 import { wrongStateError } from '../define/workflow-errors.js';
+import { hasReceivedCancellation } from '../records/received-cancellation.js';
 import { EARLY_EVENT_RETENTION_MS } from './append-event.js';
 import type { ValidationDependencies } from './event-validation.js';
 import { anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
@@ -47,5 +48,5 @@ export async function judgeLateCancellation(key: WorkflowKey, deps: ValidationDe
 /** The code may have caught the cancellation and completed. A timeout does not count. */
 function wasCancelled({ record, journal }: WorkflowSnapshot): boolean {
   if (record.status === 'cancelled' && record.error?.code !== 'WORKFLOW_TIMED_OUT') return true;
-  return journal.some((entry) => entry.kind === 'cancelled' && entry.timeoutMs === undefined);
+  return hasReceivedCancellation(journal);
 }

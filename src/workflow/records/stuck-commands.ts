@@ -8,6 +8,7 @@ import {
   type UnknownEffect,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { hasReceivedCancellation } from './received-cancellation.js';
 import { recordedKeyOf } from './recorded-keys.js';
 import { commandsWithUnansweredRequest } from './unanswered-requests.js';
 
@@ -66,10 +67,11 @@ export function stuckStepsOf(run: Run): readonly StuckStep[] {
   const commands = journal.filter(isCommandEntry);
   const unanswered = new Set(commandsWithUnansweredRequest(journal));
   const lateResults = new Map(journal.flatMap((entry) => ('late' in entry ? [[entry.at, entry.late] as const] : [])));
+  const isCancelled = hasReceivedCancellation(journal);
   return commands.flatMap((command) => {
     const error = errors.get(command.at);
     if (error === undefined) return [];
-    return toStuckStep(command, commands, {
+    return toStuckStep(command, { commands, isCancelled }, {
       error,
       idempotencyKey: recordedKeyOf(run, command),
       late: lateResults.get(command.at),
@@ -81,7 +83,7 @@ export function stuckStepsOf(run: Run): readonly StuckStep[] {
 /** @param facts those of `command` itself */
 export function toStuckStep(
   command: CommandEntry,
-  commands: readonly CommandEntry[],
+  { commands, isCancelled }: { readonly commands: readonly CommandEntry[]; readonly isCancelled: boolean },
   facts: Pick<StuckStep, 'error' | 'idempotencyKey' | 'late' | 'hasUnansweredRequest'>,
 ): StuckStep {
   const { at, name: stepName, question } = command;
@@ -99,7 +101,7 @@ export function toStuckStep(
     idempotencyKey: question === undefined ? facts.idempotencyKey : question.effect?.idempotencyKey,
     child: childId === undefined ? undefined : { name: stepName, id: childId },
     effect: question?.effect,
-    canRetry: kind === 'unknown-effect' && !hasUndone(),
+    canRetry: kind === 'unknown-effect' && !isCancelled && !hasUndone(),
   };
 }
 

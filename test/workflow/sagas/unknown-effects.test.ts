@@ -317,6 +317,46 @@ describe('a retry that goes forward', () => {
     expect((await handle.describe())?.status).toBe('stuck');
   });
 
+  it('is refused if the order was cancelled while the rollback waited', async () => {
+    const { shop, fleet, handle, statusAfter } = await startShipping(ship);
+    await statusAfter(minutes(15));
+    await handle().cancel();
+    shop.silent.clear();
+
+    await expect(handle().retry()).rejects.toThrow('was cancelled, and a retry would revive it');
+
+    await fleet.workflows.markDone('order', 'A', 'ship');
+    expect(await statusAfter(seconds(5))).toBe('failed');
+    expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
+  });
+
+  it('is neither advised nor accepted if a cancellation has begun the rollback', async () => {
+    const { handle, statusAfter, question } = await startShipping(async (flow, each) => {
+      await ship(flow, each).catch(() => undefined);
+      await flow.signal('delivered');
+    });
+    await statusAfter(minutes(15));
+    await handle().cancel();
+    expect(await statusAfter(seconds(5))).toBe('stuck');
+
+    expect(await question()).not.toContain('workflows retry');
+    await expect(handle().retry()).rejects.toThrow('was cancelled, and a retry would revive it');
+  });
+
+  it('revives a cancelled order after a termination, and keeps the key', async () => {
+    const { shop, handle, statusAfter } = await startShipping(ship);
+    await statusAfter(minutes(15));
+    await handle().cancel();
+    await handle().terminate();
+    await statusAfter(seconds(5));
+    shop.silent.clear();
+
+    await handle().retry();
+
+    expect(await statusAfter(seconds(5))).toBe('completed');
+    expect(shop.effects).toEqual(['charge', 'ship']);
+  });
+
   it('is refused once the rollback has undone a step', async () => {
     const { shop, handle, statusAfter, question } = await startShipping(async (flow, each) => {
       await ship(flow, each).catch(() => each.book(flow, 'taxi'));

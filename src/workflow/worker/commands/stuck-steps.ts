@@ -13,7 +13,8 @@ export function describeStuckStep(
 ): StuckStep | undefined {
   const commands = execution.commands.flatMap((command) => command.recorded ?? []);
   const facts = { error, late, idempotencyKey: execution.idempotencyKeyOf(at), hasUnansweredRequest: isUnanswered };
-  return recorded && toStuckStep(recorded, commands, facts);
+  const isCancelled = execution.lastCancelSeq !== undefined;
+  return recorded && toStuckStep(recorded, { commands, isCancelled }, facts);
 }
 
 /** A rollback asks its questions together. After an answer, it repeats the first open one for the log and the history. */
