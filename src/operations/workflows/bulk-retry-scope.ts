@@ -6,6 +6,7 @@ import { ReadMemo } from '../../workflow/client/read-memo.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
+import { hasReceivedCancellation } from '../../workflow/records/received-cancellation.js';
 import { awaitResultNameOf } from '../../workflow/replay/child-commands.js';
 import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
 import { findRerunRisks } from '../../workflow/rerun/repeated-work.js';
@@ -130,7 +131,7 @@ async function hasCancellation(
   failed: WorkflowRecord,
   { journal }: WorkflowHistory,
 ): Promise<boolean> {
-  if (journal.some((entry) => entry.kind === 'cancelled' && entry.timeoutMs === undefined)) return true;
+  if (hasReceivedCancellation(journal)) return true;
   // A cancellation that arrives during the compensations stays unread.
   return (await operations.hasPendingEvent(failed, 'cancel')) || operations.hasLateCancellation(failed);
 }
