@@ -71,12 +71,16 @@ export function stuckStepsOf(run: Run): readonly StuckStep[] {
   return commands.flatMap((command) => {
     const error = errors.get(command.at);
     if (error === undefined) return [];
-    return toStuckStep(command, { commands, isCancelled }, {
-      error,
-      idempotencyKey: recordedKeyOf(run, command),
-      late: lateResults.get(command.at),
-      hasUnansweredRequest: unanswered.has(command),
-    });
+    return toStuckStep(
+      command,
+      { commands, isCancelled },
+      {
+        error,
+        idempotencyKey: recordedKeyOf(run, command),
+        late: lateResults.get(command.at),
+        hasUnansweredRequest: unanswered.has(command),
+      },
+    );
   });
 }
 

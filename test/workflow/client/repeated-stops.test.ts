@@ -104,6 +104,20 @@ it('a cancellation after a timeout lets the cleanup wait and refund', async () =
   expect(ledger).toEqual(['deposit ann', 'refund ann']);
 });
 
+it('the worker warns that a cancellation after a timeout has no effect, and names the remedy', async () => {
+  const { fleet, api, loan, after, statusOf } = await deploy();
+  const warnings = () => fleet.logs.filter(({ message }) => message.includes('cancel it with "force"'));
+  await api.start(loan, { id: 'a', input: 'ann', timeoutMs: hours(1) });
+  await fleet.advanceBy(hours(1) + seconds(10));
+  expect(warnings()).toEqual([]);
+
+  await after(api.cancel(loan, 'a'));
+
+  expect(warnings()).toMatchObject([{ level: 'warn', fields: { workflow: 'loan', id: 'a' } }]);
+  await after(api.cancel(loan, 'a', { force: true }));
+  expect(await statusOf('loan')).toBe('cancelled');
+});
+
 describe('a run that is stuck at its refund', () => {
   async function stuckOrder() {
     const shop = await deploy();
