@@ -46,10 +46,9 @@ export class SagaTrial {
     });
     const { store } = this.#recorder;
     const { definitions, events, handlers, steps } = scenario;
-    const plugins = [...(scenario.plugins ?? []), this.#injector.plugin];
     this.#run = new ScenarioRun(
-      { definitions, events, handlers, steps, plugins, resolve: scenario.resolve?.bind(scenario) },
-      { store, wrapStep: this.#injector.wrapStep, workerOptions: WORKER_OPTIONS },
+      { definitions, events, handlers, steps, resolve: scenario.resolve?.bind(scenario) },
+      { store, wrapStep: this.#injector.wrapStep, plugins: [this.#injector.plugin], workerOptions: WORKER_OPTIONS },
     );
     const { clock, broker } = this.#run.world;
     this.#clock = new SagaClock({ clock, broker, store, workflows: this.#definitions });

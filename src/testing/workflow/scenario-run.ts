@@ -9,6 +9,7 @@ import { bindRuntimeAndWorkflowsRefs } from '../../operations/references.js';
 import type { EffectStore } from '../../ports/effect-store.js';
 import type { Telemetry } from '../../ports/telemetry.js';
 import { WORKFLOW_STORE_METHODS, type WorkflowRecord, type WorkflowStore } from '../../ports/workflow-store.js';
+import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
 import { Runtime } from '../../runtime/runtime.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { consoleLogger } from '../../system/console-logger.js';
@@ -43,6 +44,7 @@ interface ScenarioSetup {
   readonly cut?: Cut | undefined;
   readonly store?: WorkflowStore;
   readonly wrapStep?: WrapStep;
+  readonly plugins?: RuntimeOptions['plugins'];
   readonly workerOptions?: Pick<WorkflowsOptions, 'scanIntervalMs' | 'retentionMs'>;
 }
 
@@ -109,8 +111,8 @@ export class ScenarioRun {
   }
 
   async #startWorker(...[transport, wrap]: Parameters<StartService>): Promise<Runtime> {
-    const { definitions, handlers = [], plugins, steps } = this.#scenario;
-    const { cut, wrapStep, workerOptions } = this.#setup;
+    const { definitions, handlers = [], steps } = this.#scenario;
+    const { cut, wrapStep, plugins, workerOptions } = this.#setup;
     const given = {
       store: wrap<WorkflowStore>(this.#store, WORKFLOW_STORE_METHODS),
       definitions,

@@ -26,8 +26,6 @@ export interface CrashScenario {
   readonly steps?: WorkflowStepStubs | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
-  /** As for `Runtime.start`. @default none */
-  readonly plugins?: RuntimeOptions['plugins'];
   /** The starts, signals and cancellations to send, each at its `afterMs`. */
   readonly events: readonly CrashEvent[];
   /** The maximum time needed after the last event, including crash recovery. @default 10 minutes */
