@@ -3,6 +3,7 @@ import { poison, seconds } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { sleep } from '../../src/core/base/waits.js';
+import { previewBulkAction } from '../../src/dashboard/routes/bulk-preview.js';
 import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
 import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
@@ -60,6 +61,26 @@ it('selects and cancels a hundred workflows in the time of fewer than a hundred 
   const { completed, tookMs } = await fleet.run(cancelAll());
 
   expect([completed, await cancelledIds()]).toEqual([100, jobs]);
+  expect(tookMs).toBeLessThan(60);
+});
+
+it('previews the delays of a hundred workflows in the time of fewer than a hundred store calls', async () => {
+  const { fleet, hooks, operations } = await startJobs(100);
+  await fleet.workflows.resumeType('job');
+  const { records } = await operations.search({ name: 'job', limit: 100 });
+  const pausedId = records[40]?.id ?? '';
+  await fleet.workflows.pause('job', pausedId);
+  await fleet.advanceBy(seconds(10));
+  hooks.onCall = () => sleep(fleet.clock, 1);
+  const preview = async () => {
+    const startedMs = fleet.clock.now();
+    const { workflows } = await previewBulkAction(operations, 'cancel', { name: 'job' });
+    return { delays: workflows.map(({ id, delay }) => [id, delay]), tookMs: fleet.clock.now() - startedMs };
+  };
+
+  const { delays, tookMs } = await fleet.run(preview());
+
+  expect(delays).toEqual(records.map(({ id }) => [id, id === pausedId ? 'paused' : undefined]));
   expect(tookMs).toBeLessThan(60);
 });
 
@@ -121,6 +142,27 @@ it('loads one large workflow at a time', async () => {
   const { workflows } = await fleet.run(selectWorkflows(operations, 'cancel', { name: 'job' }));
 
   expect([workflows.length, loads.most]).toEqual([6, 1]);
+});
+
+it('cancels a large workflow before the older ones, which hold the slots that it may wait for', async () => {
+  const { fleet, hooks, operations, jobs, targets } = await startJobs(3);
+  await fleet.workflows.signal('job', jobs[1] as string, 'later', 'x'.repeat(300_000));
+  await fleet.advanceBy(seconds(10));
+  const cancelled: string[] = [];
+  hooks.onCall = async (method, id) => method === 'append' && cancelled.push(id);
+
+  await fleet.run(performBulkAction(operations, 'cancel', targets.toReversed()));
+
+  expect(cancelled).toEqual(jobs.toReversed());
+});
+
+it('a workflow with a large input is a group of its own', async () => {
+  const { fleet, operations, targets } = await startJobs(3, 'x'.repeat(300_000));
+  const progress: number[] = [];
+
+  await fleet.run(performBulkAction(operations, 'cancel', targets, (done) => progress.push(done)));
+
+  expect(progress).toEqual([1, 2, 3]);
 });
 
 it('retries one workflow at a time, so that each retry sees the earlier ones', async () => {
