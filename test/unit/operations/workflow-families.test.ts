@@ -346,7 +346,7 @@ describe('two simultaneous forks under one id', () => {
     const outcomes = await fleet.run(Promise.all([fork('ship'), fork('pack')]));
     await fleet.advanceBy(seconds(1));
 
-    expect(outcomes.toSorted()).toEqual(['forked', expect.stringMatching(/"b" already exists.*nothing was started/)]);
+    expect(outcomes.toSorted()).toEqual([expect.stringMatching(/"b" already exists.*nothing was started/), 'forked']);
     expect(effects).toEqual(outcomes[0] === 'forked' ? ['ship'] : ['pack', 'ship']);
   });
 
