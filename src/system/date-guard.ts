@@ -71,9 +71,10 @@ export class DateGuard {
     for (const [owner, name] of this.#places) {
       const current = Reflect.getOwnPropertyDescriptor(owner, name);
       if (isWanted && current?.value === this.#original) {
-        Reflect.defineProperty(owner, name, { get: this.#getDate, set: plainSetterOf(name) });
+        // In a `vm` context, such as Jest's, a global would otherwise become permanent.
+        Reflect.defineProperty(owner, name, { get: this.#getDate, set: plainSetterOf(name), configurable: true });
       } else if (!isWanted && current?.get === this.#getDate) {
-        Reflect.defineProperty(owner, name, { value: this.#original, writable: true });
+        Reflect.defineProperty(owner, name, { value: this.#original, writable: true, configurable: true });
       }
     }
   }
