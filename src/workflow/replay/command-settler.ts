@@ -87,6 +87,16 @@ export class CommandSettler {
     return open.every(({ kind, isCleanup }) => !isCleanup && (kind === 'sleep' || kind === 'signal')) ? open : [];
   }
 
+  /**
+   * Call for a turn that the journal has passed. A retry's journal has entries before its first turn is recorded, so the
+   * children of that turn still need their cancellation.
+   */
+  forgetSentCancellations(recordedCommandCount: number): void {
+    if (this.childrenToCancel.length === 0) return;
+    const unsent = this.childrenToCancel.splice(0).filter(({ at }) => at >= recordedCommandCount);
+    for (const child of unsent) this.childrenToCancel.push(child);
+  }
+
   /** Stops a command of a cancelled or failed scope. */
   stopInScope(command: Command, reason: Error): void {
     if (command.stopReason !== undefined) return;
