@@ -63,6 +63,17 @@ it.each(['WyIa', 'WyJ', Buffer.from('["a","').toString('base64url')])(
   },
 );
 
+// The standard alphabet encodes these notes with a "/" or "+".
+it.each(['???', 'a???', 'ab???', '~~~'])(
+  'a token is hidden in base64 that follows a dot and has the note %j',
+  (note) => {
+    const token = createToken({ name: 'job', id: 'a' });
+    const cookieWith = (text: string) => `v1.${Buffer.from(JSON.stringify({ note, token: text })).toString('base64')}`;
+
+    expect(hideTokens(cookieWith(token)).toString()).toBe(cookieWith(token.slice(0, -24) + '*'.repeat(24)));
+  },
+);
+
 describe('a JWT', () => {
   const token = createToken({ name: 'job', id: 'a' });
   const masked = token.slice(0, -24) + '*'.repeat(24);

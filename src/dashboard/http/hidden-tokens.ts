@@ -6,8 +6,8 @@ import { maskTokens } from '../../workflow/events/callback-tokens.js';
 const MIN_BASE64_LENGTH = 40;
 /** Skips short words, of which a response can have millions. */
 const BASE64_WORD = `[A-Za-z\\d+/]{${MIN_BASE64_LENGTH - 2}}[A-Za-z\\d+/]*={0,2}`;
-/** The claims of a JWT follow a dot, and are JSON in the URL-safe alphabet. */
-const JWT_CLAIMS = '(?<=\\.)eyJ[\\w-]+';
+/** The claims of a JWT follow a dot, and are JSON in the URL-safe alphabet. A "+" or "/" means standard base64. */
+const JWT_CLAIMS = '(?<=\\.)eyJ[\\w-]+(?![\\w+/-])';
 const ENCODED_WORD = new RegExp(`(${JWT_CLAIMS})|${BASE64_WORD}`, 'g');
 
 /** Latin-1 keeps all other bytes intact. */
