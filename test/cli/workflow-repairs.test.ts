@@ -10,7 +10,7 @@ import {
   type ExtendedFlow,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
-import { expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { runCli, type CliSetup } from '../support/fixtures/run-cli.js';
 import { startDevBroker } from '../support/servers/dev-broker.js';
@@ -150,6 +150,59 @@ it('fork-all leaves out a run that failed because its child was cancelled', asyn
     { completed: 0, leftOutCancelled: { length: 2 } },
   ]);
   expect(await workflows.list({ name: 'order' })).toHaveLength(2);
+});
+
+describe('fork-all of a child type', () => {
+  /** Each order charges and starts a part. No part can ship. */
+  async function openWithEndedParts() {
+    const ledger: string[] = [];
+    const charge = (flow: ExtendedFlow) =>
+      flow.step('charge', () => 1, { compensate: () => void ledger.push(`refund ${flow.id}`) });
+    const ship = (flow: ExtendedFlow) => refuse(flow, 'ship');
+    const opened = await open(
+      {
+        a: (flow) => charge(flow).then(() => flow.child('part', 'ship', { id: 'failed' })),
+        b: async (flow) => {
+          await charge(flow);
+          const failing = flow.sleep('rest', 100).then(() => refuse(flow, 'invoice'));
+          await Promise.all([flow.child('part', 'wait', { id: 'cancelled' }), failing]);
+        },
+        c: (flow) => flow.startChild('part', 'ship', { id: 'detached' }),
+        d: (flow) => flow.child('part', 'try', { id: 'completed' }),
+      },
+      {
+        ship,
+        try: (flow) => ship(flow).catch(() => 0),
+        wait: (flow) => ship(flow).catch(() => flow.signal('packed')),
+      },
+    );
+    expect(ledger.toSorted()).toEqual(['refund a', 'refund b']);
+    async function forkParts(filter: string) {
+      const { stderr } = await opened.run(`fork-all part --from ship --yes ${filter}`);
+      const parts = await opened.workflows.list({ name: 'part' });
+      const forks = parts.map(({ id }) => id).filter((id) => id.endsWith('-fork'));
+      return { forks, leftOut: stderr.match(/(?<=Left out )\w+(?=: it is a child)/g) ?? [] };
+    }
+    return forkParts;
+  }
+
+  it.each([
+    { status: 'failed', forks: ['detached-fork'] },
+    { status: 'cancelled', forks: [] },
+  ])('leaves out the $status child of a refunded order', async ({ status, forks }) => {
+    const forkParts = await openWithEndedParts();
+
+    expect(await forkParts(`--status ${status}`)).toEqual({ forks, leftOut: [status] });
+  });
+
+  it.each([
+    { name: 'a completed child', filter: '--status completed', id: 'completed' },
+    { name: 'a failed child that --id selects', filter: '--status failed --id failed', id: 'failed' },
+  ])('forks $name', async ({ filter, id }) => {
+    const forkParts = await openWithEndedParts();
+
+    expect(await forkParts(filter)).toEqual({ forks: [`${id}-fork`], leftOut: [] });
+  });
 });
 
 it('fork-all forks a run that has cancelled its own child because of a failure', async () => {

@@ -49,8 +49,9 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   const operations = await openWorkflowOperations(cli);
   const fork = { from, suffix, withSignals: flags.withoutSignals !== true };
   const selection = await selectOriginals(operations, { ...filterOf(name, flags), status }, fork);
-  const { workflows, hasMore, skipped, leftOut, leftOutCancelled } = selection;
-  if (leftOut.lacksStep > 0 && workflows.length + leftOut.alreadyForked + leftOutCancelled.length === 0) {
+  const { workflows, hasMore, skipped, leftOut, leftOutCancelled, leftOutChildren } = selection;
+  const countWithStep = workflows.length + leftOut.alreadyForked + leftOutCancelled.length + leftOutChildren.length;
+  if (leftOut.lacksStep > 0 && countWithStep === 0) {
     throw new CliError(
       `no matching workflow has a step ${JSON.stringify(from)}; "pulsework workflows show" lists the steps`,
     );
@@ -59,7 +60,11 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
     workflows,
     hasMore,
     skipped,
-    fields: { leftOut, ...(leftOutCancelled.length > 0 && { leftOutCancelled }) },
+    fields: {
+      leftOut,
+      ...(leftOutCancelled.length > 0 && { leftOutCancelled }),
+      ...(leftOutChildren.length > 0 && { leftOutChildren }),
+    },
     notes: [...notesOn(selection), ...(workflows.length > 0 ? await pausedTypeNotes(operations, name) : [])],
     header: ['ID', 'STATUS', 'FORK'],
     past: 'Forked',
@@ -70,12 +75,15 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   });
 }
 
-function* notesOn({ workflows, leftOut, leftOutCancelled }: ForkSelection): Generator<string> {
+function* notesOn({ workflows, leftOut, leftOutCancelled, leftOutChildren }: ForkSelection): Generator<string> {
   for (const warning of new Set(workflows.flatMap(({ repeats, newKeys }) => [repeats ?? [], newKeys ?? []].flat()))) {
     const [first, ...others] = workflows.filter(({ repeats, newKeys }) => repeats === warning || newKeys === warning);
     yield `${first?.id}${others.length > 0 ? ` and ${others.length} more` : ''}: ${warning}`;
   }
   yield* leftOutCancelled.map(describeLeftOutCancelled);
+  for (const { id } of leftOutChildren) {
+    yield `Left out ${id}: it is a child, and its parent may have undone its own work. Only --id selects it.`;
+  }
   for (const [reason, count] of Object.entries(leftOut)) {
     if (count > 0) yield `Left out ${pluralizeCount(count, 'workflow')}: ${LEFT_OUT_LABELS[reason as LeftOutReason]}.`;
   }

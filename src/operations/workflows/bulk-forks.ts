@@ -24,7 +24,7 @@ import {
   type SelectedWorkflow,
 } from './bulk-selection.js';
 import { describeCancelledChildren } from './bulk-eligibility.js';
-import { wasCancelled, wasStopped } from './bulk-retry-scope.js';
+import { isRoot, wasCancelled, wasStopped } from './bulk-retry-scope.js';
 import { describeRerun } from './rerun-warnings.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -51,6 +51,8 @@ export interface ForkSelection extends Pick<BulkResult, 'skipped'> {
   readonly leftOut: Readonly<Record<LeftOutReason, number>>;
   /** The failed workflows that somebody has stopped, wholly or in part. Only a filter with an id selects one. */
   readonly leftOutCancelled: readonly WorkflowKey[];
+  /** The children that did not complete, whose parents may have undone their work. Only a filter with an id selects one. */
+  readonly leftOutChildren: readonly WorkflowKey[];
 }
 
 /** @param filter matches completed workflows, unless it has another status */
@@ -64,10 +66,13 @@ export async function selectOriginals(
   const skipped: BulkResult['skipped'][number][] = [];
   const leftOut = { alreadyForked: 0, isFork: 0, lacksStep: 0 };
   const leftOutCancelled: WorkflowKey[] = [];
-  const selection = { workflows, leftOut, leftOutCancelled, skipped };
+  const leftOutChildren: WorkflowKey[] = [];
+  const selection = { workflows, leftOut, leftOutCancelled, leftOutChildren, skipped };
   const memo = new ReadMemo();
   const isLeftStopped = async (source: WorkflowRecord): Promise<boolean> =>
     filter.id === undefined && (await wasStopped(operations, source, memo).catch(ignoreDamagedOrUnreadable)) === true;
+  const isLeftToParent = async (source: WorkflowRecord): Promise<boolean> =>
+    filter.id === undefined && source.status !== 'completed' && !(await isRoot(operations, source, memo));
   for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'])) {
     const { name, id } = record;
     const client = operations.clientFor(name);
@@ -79,6 +84,7 @@ export async function selectOriginals(
       const source = forks.findLast((each) => each.status === 'completed') ?? record;
       if (reason !== undefined) leftOut[reason] += 1;
       else if (unfinished !== undefined) skipped.push({ name, id, reason: describeUnfinishedFork(record, unfinished) });
+      else if (await isLeftToParent(source)) leftOutChildren.push({ name, id });
       else if (await isLeftStopped(source)) leftOutCancelled.push({ name, id });
       else if (workflows.length >= limit) return { ...selection, hasMore: true };
       else {
