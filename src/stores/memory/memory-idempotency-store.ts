@@ -67,18 +67,13 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   readonly #maxBytes: number;
   readonly #claims = new Map<string, Claim>();
   /** Only `peek` reads it, so the oldest record is evicted first. */
-  readonly #recordedOutcomes: LRUCache<string, OutcomeRecord>;
+  #recordedOutcomes: LRUCache<string, OutcomeRecord>;
   #forgotten = 0;
 
   constructor(maxEntries: number, maxBytes: number) {
     this.#maxEntries = maxEntries;
     this.#maxBytes = maxBytes;
-    this.#recordedOutcomes = new LRUCache({
-      maxSize: maxBytes,
-      dispose: (_record, _key, reason) => {
-        if (reason === 'evict') this.#forgotten += 1;
-      },
-    });
+    this.#recordedOutcomes = this.#createCache();
   }
 
   get size(): number {
@@ -92,7 +87,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   async claim(key: string, owner: string, { nowMs, leaseMs }: LeaseTimes): Promise<ClaimAnswer> {
     const recorded = this.#recordedOutcomes.peek(key);
     if (recorded !== undefined && recorded.expiresMs > nowMs) return { kind: 'recorded', outcome: recorded.outcome };
-    this.#recordedOutcomes.delete(key);
+    if (recorded !== undefined) this.#deleteOutcome(key);
     const claim = this.#claims.get(key);
     if (claim !== undefined && claim.leaseExpiresAtMs > nowMs) {
       return { kind: 'busy', remainingMs: claim.leaseExpiresAtMs - nowMs };
@@ -142,6 +137,21 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
     }
   }
 
+  #createCache(): LRUCache<string, OutcomeRecord> {
+    return new LRUCache({
+      maxSize: this.#maxBytes,
+      dispose: (_record, _key, reason) => {
+        if (reason === 'evict') this.#forgotten += 1;
+      },
+    });
+  }
+
+  /** Call only for a recorded key. To delete its last entry, lru-cache would clear every slot that it has ever used. */
+  #deleteOutcome(key: string): void {
+    if (this.#recordedOutcomes.size === 1) this.#recordedOutcomes = this.#createCache();
+    else this.#recordedOutcomes.delete(key);
+  }
+
   #oldestFirst(): Iterable<[string, OutcomeRecord]> {
     return this.#recordedOutcomes.rentries() as Iterable<[string, OutcomeRecord]>;
   }
@@ -162,7 +172,7 @@ class InMemoryIdempotencyStore implements MemoryIdempotencyStore {
   #evictExpired(nowMs: number): void {
     for (const [key, { expiresMs }] of this.#oldestFirst()) {
       if (expiresMs > nowMs) return;
-      this.#recordedOutcomes.delete(key);
+      this.#deleteOutcome(key);
     }
   }
 }

@@ -1,6 +1,6 @@
 // The limits of the idempotency store in memory.
 import { memoryIdempotencyStore, type MemoryIdempotencyStore, type RecordedOutcome } from 'pulsework';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 
 const LEASE = { leaseMs: 1_000 };
 const skipped: RecordedOutcome = { version: 1, kind: 'skip', reason: 'done' };
@@ -91,4 +91,17 @@ it('the memory idempotency store validates its options', () => {
       ],
     }) as Error,
   );
+});
+
+it('a memory idempotency store that was once large does not clear its old slots for each new key', async () => {
+  const store = memoryIdempotencyStore();
+  for (let index = 0; index < 1_000; index++) await recordAt(store, `early ${index}`, 0);
+  await recordAt(store, 'a', 20_000);
+  const fill = vi.spyOn(Array.prototype, 'fill');
+  onTestFinished(() => fill.mockRestore());
+
+  for (const [index, key] of ['b', 'b', 'c'].entries()) await recordAt(store, key, 40_000 + 20_000 * index);
+
+  expect(fill.mock.contexts.filter((list) => Array.isArray(list) && list.length >= 1_000)).toHaveLength(0);
+  expect([store.size, store.forgotten, await knows(store, 'c', 80_001)]).toEqual([1, 0, true]);
 });
