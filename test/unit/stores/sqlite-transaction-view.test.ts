@@ -2,7 +2,7 @@
 import { success, topic } from 'pulsework';
 import { sqliteEffects, sqliteOutbox, type SqliteDatabase } from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../../src/core/base/waits.js';
 import { toRecordedOutcome } from '../../../src/core/records/recorded-outcome.js';
 import { runWithTx } from '../../../src/system/transaction-run.js';
@@ -49,6 +49,13 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
     database.exec(`CREATE TABLE lines (name TEXT UNIQUE);
       CREATE TRIGGER refuse BEFORE INSERT ON lines WHEN new.name = 'fatal' BEGIN SELECT RAISE(ROLLBACK, 'refused'); END`);
     const clock = new FakeClock();
+    const warnings: string[] = [];
+    const printed = vi.spyOn(console, 'error').mockImplementation((line: string) => void warnings.push(line));
+    vi.stubEnv('PULSEWORK_LOG_LEVEL', 'warn');
+    onTestFinished(() => {
+      printed.mockRestore();
+      vi.unstubAllEnvs();
+    });
     const store = sqliteEffects({ database, clock });
     await store.open();
     let count = 0;
@@ -75,7 +82,7 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
         .prepare('SELECT name FROM lines ORDER BY name')
         .all()
         .map(({ name }) => name);
-    return { database, clock, begin, lines };
+    return { database, clock, begin, lines, warnings };
   }
 
   it.for(Object.entries(WRITES))('after a rollback, nothing is stored by %s', async ([, write]) => {
@@ -173,6 +180,55 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
       expect(lines()).toEqual(['statement commit', 'tx commit']);
     },
   );
+
+  it('a kept statement that a shared timer runs is rolled back with the open attempt', async () => {
+    const { begin, lines, warnings } = await openShop();
+    const first = await begin();
+    const insert = first.tx.prepare(INSERT);
+    await first.commit();
+
+    for (const end of ['rollback', 'commit', 'rollback'] as const) {
+      const next = await begin();
+      insert.run(`${end} ${lines().length}`);
+      await next[end]();
+    }
+    insert.run('idle');
+
+    expect(lines()).toEqual(['commit 0', 'idle']);
+    expect(warnings).toEqual([expect.stringContaining('an earlier tx was not stored')]);
+  });
+
+  it('late writes survive the rollback of the next attempt, from their own handler or through their own tx', async () => {
+    const { begin, lines, warnings } = await openShop();
+    const first = await begin();
+    const insert = first.tx.prepare(INSERT);
+    const writeLate = await first.leaveBehind(() => insert.run('forgotten await'));
+    await first.commit();
+    const next = await begin();
+
+    await writeLate();
+    add(first.tx, 'shared timer');
+    await next.rollback();
+
+    expect([lines(), warnings]).toEqual([['forgotten await', 'shared timer'], []]);
+  });
+
+  it('a discarded write of a kept statement is logged if another attempt may be waiting for it', async () => {
+    const { begin, lines, warnings } = await openShop();
+    const failed = await begin();
+    const insert = failed.tx.prepare(INSERT);
+    const writeBetween = await failed.leaveBehind(() => insert.run('between'));
+    const writeDuringNext = await failed.leaveBehind(() => insert.run('during'));
+    await failed.rollback();
+    await writeBetween();
+    expect(warnings).toEqual([]);
+    const next = await begin();
+
+    await writeDuringNext();
+    await next.commit();
+
+    expect([lines(), warnings]).toEqual([[], [expect.stringContaining('an earlier tx was not stored')]]);
+  });
 
   it('a handler with another database cannot use a rolled-back tx', async () => {
     const { begin } = await openShop();

@@ -9,6 +9,8 @@ export interface SqlCall {
   readonly returns: 'nothing' | 'changes' | 'rows';
   /** True only if the statement is known to write nothing. */
   readonly isReadOnly: boolean;
+  /** The statement was prepared while the view's transaction was open. */
+  readonly isPreparedInTransaction?: boolean | undefined;
   /** Returns the driver's result. */
   run(): unknown;
   /** Like `run`, but leaves no iterator unfinished. */
@@ -18,6 +20,7 @@ export interface SqlCall {
 }
 
 export interface ViewOwner {
+  readonly isOpen: boolean;
   send(call: SqlCall): unknown;
 }
 
@@ -46,8 +49,9 @@ export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): 
   const send = (facts: Omit<SqlCall, 'run' | 'runToEnd'>, run: () => unknown): unknown =>
     owner.send({ ...facts, run, runToEnd: () => readToEnd(run()) });
 
-  const viewOfStatement = (statement: object, factsOf: (args: unknown[]) => TextFacts): object =>
-    createView(statement, database, view, (name, method) => {
+  const viewOfStatement = (statement: object, factsOf: (args: unknown[]) => TextFacts): object => {
+    const isPreparedInTransaction = owner.isOpen;
+    return createView(statement, database, view, (name, method) => {
       const execution = EXECUTIONS.get(name);
       if (execution === undefined) return undefined;
       return (...args) => {
@@ -56,9 +60,13 @@ export function createDatabaseView(database: SqliteDatabase, owner: ViewOwner): 
         const isReadOnly = isSelect || Reflect.get(statement, 'readonly') === true;
         const run = (): unknown => method.apply(statement, parameters);
         // libsql cannot close an iterator, and the unfinished one of a write would block every later commit.
-        return send({ ...execution, control, isReadOnly }, hasReturning ? () => readToEnd(run()) : run);
+        return send(
+          { ...execution, control, isReadOnly, isPreparedInTransaction },
+          hasReturning ? () => readToEnd(run()) : run,
+        );
       };
     });
+  };
 
   const intercept: Intercept = (name, method) => {
     switch (name) {

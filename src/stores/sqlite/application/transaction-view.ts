@@ -3,6 +3,9 @@
 //
 // Once the attempt's transaction has ended, a statement belongs to the running handler or step that sends it. Any other
 // statement is late, and is stored only if the attempt has committed.
+//
+// A kept statement that runs outside every handler may do the work of the open attempt, as in a shared timer. It
+// therefore shares the fate of that attempt, like a statement on the database itself.
 import { toError } from '../../../core/base/errors.js';
 import { keptTxError } from '../../../ports/effect-errors.js';
 import type { Logger } from '../../../ports/logger.js';
@@ -26,6 +29,7 @@ export class TransactionView implements ViewOwner {
   readonly transaction: SharedTransaction;
   readonly #database: SqliteDatabase;
   readonly #deps: TransactionViewDependencies;
+  #hasWarnedOfKeptStatement = false;
 
   /** Call directly after BEGIN. @param wasCommitted as in `SharedTransactionOptions` */
   constructor(database: SqliteDatabase, wasCommitted: () => boolean, deps: TransactionViewDependencies) {
@@ -46,12 +50,16 @@ export class TransactionView implements ViewOwner {
     return view === undefined ? SharedTransaction.openOn(databaseOrTx)?.tx : view.#owner().tx;
   }
 
+  get isOpen(): boolean {
+    return this.transaction.state === 'open';
+  }
+
   send(call: SqlCall): unknown {
     return this.#owner().#sendOwn(call);
   }
 
   #owner(): TransactionView {
-    if (this.transaction.state === 'open') return this;
+    if (this.isOpen) return this;
     const running = viewByTx.get(this.#deps.txOfRunningCaller() ?? this.tx);
     return running !== undefined && running.#database === this.#database ? running : this;
   }
@@ -61,12 +69,14 @@ export class TransactionView implements ViewOwner {
       case 'open':
         return this.transaction.run(call, this);
       case 'committed':
-        return this.#deps.txOfRunningCaller() === undefined ? this.#sendLate(call) : this.#sendOnConnection(call);
+        if (this.#deps.txOfRunningCaller() !== undefined) return this.#sendOnConnection(call);
+        return isKeptWrite(call) && !this.#deps.isCallerFromTransaction() ? this.#sendKept(call) : this.#sendLate(call);
       case 'rolled back':
         // A handler with another database would commit without this write.
         if ((this.#deps.txOfRunningCaller() ?? this.tx) !== this.tx) throw keptTxError(this.#deps.storeName);
         // A route or a shared timer that has kept a statement would lose all its writes.
         if (!call.isReadOnly && !this.#deps.isCallerFromTransaction()) throw keptTxError(this.#deps.storeName);
+        if (isKeptWrite(call) && this.#openAttempt !== undefined) this.#warnOfKeptStatement();
         return this.#discard(call);
     }
   }
@@ -75,6 +85,29 @@ export class TransactionView implements ViewOwner {
   #sendOnConnection(call: SqlCall): unknown {
     const host = SharedTransaction.openOn(this.#database);
     return host === undefined || call.control === 'begin' ? call.run() : host.run(call, this);
+  }
+
+  get #openAttempt(): SharedTransaction | undefined {
+    const host = SharedTransaction.openOn(this.#database);
+    return host?.tx === undefined ? undefined : host;
+  }
+
+  #sendKept(call: SqlCall): unknown {
+    const attempt = this.#openAttempt;
+    // The statements of a late transaction stay together.
+    if (attempt === undefined || attempt.hasOpenJoinedOf(this)) return this.#sendLate(call);
+    const result = attempt.run({ ...call, run: () => call.runToEnd() }, this);
+    attempt.addGuest({ sender: this, isBegin: false, sendAgain: () => this.#warnOfKeptStatement() });
+    return result;
+  }
+
+  #warnOfKeptStatement(): void {
+    if (this.#hasWarnedOfKeptStatement) return;
+    this.#hasWarnedOfKeptStatement = true;
+    this.#deps.logger.warn(
+      "a write through a statement of an earlier tx was not stored; if it belongs to another message, prepare it on that message's tx",
+      { store: this.#deps.storeName },
+    );
   }
 
   #sendLate(call: SqlCall): unknown {
@@ -141,4 +174,8 @@ export class TransactionView implements ViewOwner {
       else host?.noticeEnd();
     }
   }
+}
+
+function isKeptWrite({ isPreparedInTransaction, isReadOnly, control }: SqlCall): boolean {
+  return isPreparedInTransaction === true && !isReadOnly && control === undefined;
 }
