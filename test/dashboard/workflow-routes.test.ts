@@ -190,3 +190,26 @@ test('`pulsework dashboard` shows a redacted error for a workflow that failed in
   expect((await callApi(board, 'workflows/retry', { name: 'order', id: 'a' })).body).toEqual({ action: 'retried' });
   expect(await shop.workflows.handle('order', 'a').result()).toBe('shipped secret');
 });
+
+test('a stuck run can no longer go forward once it has an unread cancellation', async (context) => {
+  const trip = defineWorkflow({
+    name: 'trip',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      await flow.step('charge', () => null, { compensate: () => undefined });
+      await flow.step('book', () => Promise.reject(new Error('connection reset')), {
+        redelivery: { maxDeliveries: 1 },
+      });
+    },
+  });
+  const shop = await openShop(context, { definitions: [trip] });
+  await shop.workflows.start(trip, { id: 'a', input: null });
+  await shop.reaches('trip', 'a', 'stuck');
+  const show = async () => (await callApi<WorkflowView>(shop.board, 'workflows/show?name=trip&id=a')).body;
+  expect((await show()).stuck?.canGoForward).toBe(true);
+
+  await shop.workflows.cancel('trip', 'a');
+
+  await expect.poll(show).toMatchObject({ cancellation: 'unread', stuck: { canGoForward: false } });
+});

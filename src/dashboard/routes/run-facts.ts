@@ -23,13 +23,14 @@ const QUERY_TIMEOUT_MS = seconds(10);
 const NO_REQUESTS: RunRequests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
+  const requests = await readRequests(operations, record);
   return {
     ...(await failureOf(operations, record)),
-    ...(await readRequests(operations, record)),
+    ...requests,
     isTypePaused: await operations.isTypePaused(record.name),
     queries: operations.queryNamesOf(record),
     startMessage: startMessageOf(record),
-    stuck: await readStuckFacts(operations, record).catch(ignoreOutOfReach),
+    stuck: await readStuckFacts(operations, record, requests).catch(ignoreOutOfReach),
   };
 }
 
@@ -45,6 +46,7 @@ export async function readRequests(operations: WorkflowOperations, record: Workf
 async function readStuckFacts(
   operations: WorkflowOperations,
   { name, id, status }: WorkflowRecord,
+  { cancellation }: RunRequests,
 ): Promise<RunFacts['stuck']> {
   if (status !== 'stuck') return undefined;
   const history = await operations.clientFor(name).history(name, id);
@@ -57,7 +59,7 @@ async function readStuckFacts(
     count: steps.length,
     marks: MARKS.filter((mark) => steps.some(({ kind }) => acceptsMark(kind, mark))),
     canResume: steps.length === 0 || steps.some(({ kind }) => kind !== 'unknown-effect'),
-    canGoForward: canRetryStuckRun(history),
+    canGoForward: canRetryStuckRun(history) && cancellation !== 'unread',
   };
 }
 
