@@ -149,7 +149,7 @@ export interface StallHealth extends Omit<Stall, 'kind' | 'error'> {
    * Set for a `paused` stall that is not about a subscription. Logs and metrics show it as the kind. Later versions may
    * add values.
    * - `missing-release`: a workflow has waited a minute for a worker with its version, patch or journal format.
-   * - `workflow`: a step hangs or keeps failing, a stopped run waits for a child that no worker runs, a schedule has
+   * - `workflow`: a step hangs or keeps failing, a stopped run waits long for a child, a schedule has
    *   missed ticks, or the queue of a limit is long.
    * - `table`: a table lags, is reloading or has reached its memory limit.
    * - `stranded-retries`: retries wait in an old retry topic that this worker cannot read.

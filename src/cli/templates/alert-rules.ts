@@ -29,7 +29,7 @@ groups:
           summary: A worker is stalled
           description: >-
             Run "pulsework status" for the cause. The kind "workflow" includes a step that hangs or keeps failing, and a
-            stopped parent that waits for a child which no worker runs.
+            stopped parent that waits long for a child.
       - alert: PulseworkSubscriptionDegraded
         expr: max by (${SERVICE}, pulsework_handler) (pulsework_subscription_degraded) > 0
         for: 5m

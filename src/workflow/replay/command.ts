@@ -203,6 +203,7 @@ export function waitsForSignal({ command, isCondition, isCallback }: WorkflowWai
 export function describeWait(wait: WorkflowWait): string {
   const { command, name, isCondition, isCallback, limiter, isStartDelay } = wait;
   if (wait.isAwaitedForCompensation === true) return `the reply to step ${JSON.stringify(name)}, to compensate it`;
+  if (wait.isStoppedChild === true) return `child ${JSON.stringify(name)} to stop, before it undoes anything`;
   if (limiter !== undefined || isStartDelay === true) return name;
   if (isCallback === true) return `callback ${JSON.stringify(name)}`;
   return isCondition === true ? `condition ${JSON.stringify(name)}` : describeCommand({ kind: command, name });

@@ -1,5 +1,5 @@
 // A saga waits for the children that it stops, and its rollback waits at a child whose work nothing undoes.
-import { minutes, seconds } from 'pulsework';
+import { hours, minutes, seconds } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { running } from '../../stories/support/story.js';
@@ -120,6 +120,31 @@ describe('a stopped child', () => {
 
     expect(await statusAfter(minutes(5))).toBe('cancelled');
     expect(undone(shop)).toEqual(['undo ticket', 'undo charge']);
+  });
+
+  it('is reported for as long as its cleanup holds up the rollback', async () => {
+    const shop = new Shop();
+    const rental = workflow('rental', (flow) => flow.signal('returned').catch(() => flow.sleep('grace', hours(2))));
+    const order = chargeThen(shop, (flow) => flow.child(rental, null, { id: 'R' }));
+    const { fleet, handle, statusAfter } = await startOrder(order, rental);
+    const stalls = () =>
+      fleet.workers.flatMap(({ runtime }) => runtime.stalls()).filter(({ subkind }) => subkind === 'workflow');
+    await statusAfter(minutes(15));
+    expect(await handle().timeline()).toMatch(/waits for child "rental"$/);
+    await handle().cancel();
+    await statusAfter(minutes(4));
+    expect(stalls()).toEqual([]);
+    expect(await handle().timeline()).toContain('waits for child "rental" to stop, before it undoes anything');
+
+    for (const waitMs of [minutes(8), minutes(60)]) {
+      expect(await statusAfter(waitMs)).toBe('running');
+      expect(JSON.stringify(stalls())).toContain('pulsework workflows show rental R');
+    }
+    expect(JSON.stringify(fleet.logs)).toContain('undoes nothing until its child');
+
+    expect(await statusAfter()).toBe('cancelled');
+    expect(undone(shop)).toEqual(['undo charge']);
+    expect(stalls()).toEqual([]);
   });
 
   it('is reported for as long as no worker runs it', async () => {

@@ -59,6 +59,11 @@ export class ChildCommand extends Command {
     return this.child.awaits === 'result';
   }
 
+  /** Whether the run has told the child to cancel, and waits for its end. */
+  get isStopped(): boolean {
+    return this.cancelledMs !== undefined && !this.isAbandoned;
+  }
+
   /** When the start, or the request for the result, was last sent. */
   get sentMs(): number {
     return this.#resent?.atMs ?? this.issuedMs;

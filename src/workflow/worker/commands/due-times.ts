@@ -66,6 +66,7 @@ export function describeWaits(
       name,
       ...waitFlagsOf(awaits),
       ...(isStep(command) && isAwaitedForCompensation(command) && { isAwaitedForCompensation: true }),
+      ...(isChild(command) && command.isStopped && { isStoppedChild: true }),
       ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }),
     };
   });

@@ -1,5 +1,5 @@
-// Reports a parent that waits for the end of a child which it has stopped, but which no worker runs. The parent undoes
-// nothing meanwhile, and its status is `running`. A child of a type that this worker registers has other alerts.
+// Reports a parent that waits long for the end of a child which it has stopped. The parent undoes nothing meanwhile, and
+// its status is `running`. A stuck or blocked child has an alert of its own.
 import { minutes } from '../../../core/base/options.js';
 import type { WorkflowKey } from '../../../ports/workflow-store.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
@@ -15,7 +15,7 @@ const MAX_READS = 20;
 
 /** Returns when to call `checkStoppedChildren`, or undefined if the run waits for no such child. */
 export function nextChildCheckMs(execution: Execution, nowMs: number): number | undefined {
-  return stoppedRemoteChildren(execution).length === 0 ? undefined : nowMs + CHECK_INTERVAL_MS;
+  return stoppedChildren(execution).length === 0 ? undefined : nowMs + CHECK_INTERVAL_MS;
 }
 
 export async function checkStoppedChildren(
@@ -24,21 +24,20 @@ export async function checkStoppedChildren(
   trouble: TroubleMonitor,
   nowMs: number,
 ): Promise<void> {
-  const awaitedLong = stoppedRemoteChildren(execution).filter(
+  const awaitedLong = stoppedChildren(execution).filter(
     ({ cancelledMs = nowMs }) => nowMs - cancelledMs >= CHECK_INTERVAL_MS,
   );
   for (const { child } of awaitedLong.slice(0, MAX_READS)) {
     const key: WorkflowKey = { name: child.name, id: child.id };
     const record = await lease.records.runs.getWithoutValues(key);
-    const isOverdue = record?.status === 'running' && (record.wakeMs ?? Infinity) < nowMs - OVERDUE_THRESHOLD_MS;
-    if (record !== undefined && !isOverdue) continue;
-    trouble.onChildMissing(lease.key, key);
+    if (record !== undefined && record.status !== 'running') continue;
+    const isOverdue = record === undefined || (record.wakeMs ?? Infinity) < nowMs - OVERDUE_THRESHOLD_MS;
+    // This worker runs the other children itself.
+    trouble.onChildAwaited(lease.key, key, { hasWorker: !isOverdue || !execution.isRemoteChild(key.name) });
     return;
   }
 }
 
-function stoppedRemoteChildren(execution: Execution): readonly ChildCommand[] {
-  return execution.open
-    .filter(isChild)
-    .filter(({ cancelledMs, child }) => cancelledMs !== undefined && execution.isRemoteChild(child.name));
+function stoppedChildren(execution: Execution): readonly ChildCommand[] {
+  return execution.open.filter(isChild).filter(({ isStopped }) => isStopped);
 }
