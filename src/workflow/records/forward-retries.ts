@@ -1,10 +1,15 @@
 // A store replaces only an ended run, so a retry that goes forward from a stuck run terminates it first. Nobody may take
 // that termination for the workflow's end, unless the retry has crashed between its two writes.
 import { seconds } from '../../core/base/options.js';
+import { sleep } from '../../core/base/waits.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { hasEnded, type JournalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { Clock } from '../../ports/clock.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { Runs } from './runs.js';
 
 const MAX_TIME_BETWEEN_WRITES_MS = seconds(30);
+const POLL_INTERVAL_MS = 50;
 
 export const ENDED_FOR_RETRY_ERROR: JournalError = {
   name: 'WorkflowError',
@@ -13,8 +18,27 @@ export const ENDED_FOR_RETRY_ERROR: JournalError = {
   fields: { isEndedForRetry: true },
 };
 
+export function isEndedForRetry({ error }: WorkflowRecord): boolean {
+  return error?.fields?.['isEndedForRetry'] === true;
+}
+
 /** Like `hasEnded`, but false while a retry is about to replace the run. */
-export function hasFinalEnd({ status, error, endedMs = 0 }: WorkflowRecord, nowMs: number): boolean {
-  const isAboutToRetry = error?.fields?.['isEndedForRetry'] === true && nowMs < endedMs + MAX_TIME_BETWEEN_WRITES_MS;
+export function hasFinalEnd(record: WorkflowRecord, nowMs: number): boolean {
+  const { status, endedMs = 0 } = record;
+  const isAboutToRetry = isEndedForRetry(record) && nowMs < endedMs + MAX_TIME_BETWEEN_WRITES_MS;
   return hasEnded(status) && !isAboutToRetry;
+}
+
+/**
+ * Call when the store has turned down a stop because the run had ended. Waits while a retry is about to replace that run.
+ * @returns whether a retry is running, which the stop must then reach
+ * @throws store errors
+ */
+export async function awaitForwardRetry(key: WorkflowKey, runs: Runs, clock: Clock): Promise<boolean> {
+  for (;;) {
+    const record = await runs.getOrOutline(key).catch(ignoreDamagedOrUnreadable);
+    if (record === undefined || hasFinalEnd(record, clock.now())) return false;
+    if (!hasEnded(record.status)) return record.retriedMs !== undefined;
+    await sleep(clock, POLL_INTERVAL_MS);
+  }
 }
