@@ -12,6 +12,7 @@ export type ErrorSubcode =
   /** The topic's `maxMessageSize` policy has rejected a message that the broker's limit allows. */
   | 'TOPIC_SIZE_LIMIT'
   | 'SIGNAL_AFTER_END'
+  | 'CANCELLATION_AFTER_TIMEOUT'
   /** A value in the history no longer matches its schema or the code. */
   | 'RECORDED_VALUE_MISMATCH'
   /** Workflow code has thrown a programming error. */

@@ -60,7 +60,7 @@ export class ScenarioRun {
   readonly #store: WorkflowStore;
   readonly #database: SimulatedDatabase;
   readonly #randomValues = new SeededRandomValues('workflow crashes');
-  readonly #lateSignalReasons = new Set<string>();
+  readonly #lateEventReasons = new Set<string>();
   #sentCount = 0;
 
   constructor(scenario: CrashScenario, setup: ScenarioSetup) {
@@ -126,7 +126,9 @@ export class ScenarioRun {
     await bindRuntimeAndWorkflowsRefs({ workflows: given }, { ...targets, isClosed: () => false, isFallback: false });
     const telemetry: Telemetry = {
       onSettled: ({ failure }) => {
-        if (failure && subcodeOf(failure.error) === 'SIGNAL_AFTER_END') this.#lateSignalReasons.add(failure.reason);
+        const subcode = subcodeOf(failure?.error);
+        const isLate = subcode === 'SIGNAL_AFTER_END' || subcode === 'CANCELLATION_AFTER_TIMEOUT';
+        if (failure && isLate) this.#lateEventReasons.add(failure.reason);
       },
     };
     const runtime = await Runtime.start({
@@ -154,14 +156,17 @@ export class ScenarioRun {
     return runtime;
   }
 
-  /** A scenario whose events never reach their workflows tests nothing. A signal may rightly come after the end. */
+  /**
+   * A scenario whose events never reach their workflows tests nothing. A signal may rightly come after the end, and a
+   * cancellation after the timeout.
+   */
   async #findLostEvents(): Promise<string[]> {
     const { world } = this;
     const { events } = this.#scenario;
     const lost: string[] = [];
     for (const name of new Set(events.map(({ workflow }) => workflowNameOf(workflow) ?? ''))) {
       for (const reason of await deadLetterReasons(world.broker, name, (topic) => world.read(topic))) {
-        if (!this.#lateSignalReasons.has(reason)) lost.push(`an event for ${name} was rejected: ${reason}`);
+        if (!this.#lateEventReasons.has(reason)) lost.push(`an event for ${name} was rejected: ${reason}`);
       }
     }
     for (const event of events) {

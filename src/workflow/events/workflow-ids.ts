@@ -3,6 +3,8 @@ import type { KeptKey } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 
+const MESSAGE_ID_START = 'workflow/';
+
 /** Payment providers accept up to 255 characters, and `fetch` accepts only these in a header. */
 const SENDABLE_KEY_PATTERN = /^[!-~\x80-\xff][\t -~\x80-\xff]{0,254}$/;
 
@@ -32,7 +34,11 @@ export function returnedMessageIdOf(workflow: WorkflowKey, idempotencyKey: strin
 
 /** The start of all message ids of one workflow. */
 export function messageIdPrefix({ name, id }: WorkflowKey): string {
-  return `workflow/${name}/${escapeSlashes(id)}/`;
+  return `${MESSAGE_ID_START}${name}/${escapeSlashes(id)}/`;
+}
+
+export function isIdFromWorkflow(eventId: string): boolean {
+  return eventId.startsWith(MESSAGE_ID_START);
 }
 
 /** Escapes slashes, so that different workflow ids cannot produce the same message id. */

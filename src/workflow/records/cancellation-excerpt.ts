@@ -14,6 +14,7 @@ export interface CancellationExcerpt {
   readonly createdMs: number;
   /** When the latest cancellation was stored or took effect, or -Infinity. */
   readonly cancelledMs: number;
+  readonly hasTimedOut: boolean;
   readonly detachedCommands: ReadonlySet<number>;
   /** When the previous run left each of its attached children, by `workflowKeyString`. */
   readonly leftMsByChild: ReadonlyMap<string, number>;
@@ -28,6 +29,7 @@ export function toCancellationExcerpt({ record, journal, inbox }: WorkflowSnapsh
     parent: record.parent,
     createdMs: record.createdMs,
     cancelledMs: Math.max(entry?.atMs ?? -Infinity, event?.atMs ?? -Infinity),
+    hasTimedOut: journal.some((each) => each.kind === 'cancelled' && each.timeoutMs !== undefined),
     detachedCommands: new Set(
       journal.flatMap((each) => (each.kind === 'command' && each.awaits === 'start' ? each.at : [])),
     ),

@@ -1,10 +1,12 @@
 // The controller of one schedule. A workflow's id and its start's event id contain the tick, so repeating a start has no effect.
+import { isPermanentError } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
 import { toRedactedJournalError } from '../../core/records/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { EventMessage } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
+import { appendEvent } from '../intake/append-event.js';
 import { storeEvent } from '../intake/event-intake.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import { ensureSeedSecret } from '../intake/seed-secret.js';
@@ -181,10 +183,7 @@ class Scheduler {
     const overlap = state.options?.overlap ?? 'allow';
     const busy = await listOverlappingRuns(this.#deps.records, this.#workflowName, this.#scheduleId, state);
     if (overlap === 'replace') {
-      for (const record of busy) {
-        const eventId = `replace-${record.retries ?? 0}-${record.runOffset ?? 0}`;
-        await this.#send({ v: 1, kind: 'cancel', id: record.id, eventId, startId: startIdOf(record) });
-      }
+      for (const record of busy) await this.#cancelForReplacement(record);
     }
     const { start, keep } = applyOverlapPolicy(state, busy.length > 0);
     const ticks = state.queued.length - start.length - keep.length;
@@ -200,6 +199,18 @@ class Scheduler {
       { ...state, queued: keep },
       start.map((tickMs) => workflowIdForTick(this.#scheduleId, tickMs)),
     );
+  }
+
+  async #cancelForReplacement(record: WorkflowRecord): Promise<void> {
+    const key = { name: this.#workflowName, id: record.id };
+    const eventId = `replace-${record.retries ?? 0}-${record.runOffset ?? 0}`;
+    const cancel = { v: 1, kind: 'cancel', id: key.id, eventId, startId: startIdOf(record) } as const;
+    const context = this.#deps.telemetry.contextOf({}, { workflow: key.name, id: key.id, kind: cancel.kind });
+    await appendEvent(key, cancel, context, this.#deps, true).catch((error: unknown) => {
+      // A damaged run must not stop the schedule.
+      if (!isPermanentError(error)) throw error;
+    });
+    this.#deps.dispatch(key, false);
   }
 
   #countSkippedTicks(reason: 'overlap' | 'missed', count: number): void {

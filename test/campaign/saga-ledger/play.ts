@@ -5,6 +5,7 @@ import type { WorkflowClient, WorkflowHistory, WorkflowRecord } from 'pulsework/
 import { sleep } from '../../../src/core/base/waits.js';
 import { hasEnded } from '../../../src/core/records/workflow-journal.js';
 import { current, type Release } from '../../support/workflow/two-releases.js';
+import { ignoreRefusalAfterTimeout } from '../refused-cancellations.js';
 import { judgePayments, orderIdOf, runsThatWaitUnseen, violationsOf, type Verdict } from './audit.js';
 import { Fleet } from './fleet.js';
 import type { Violation } from './ledger.js';
@@ -98,7 +99,7 @@ class Performance {
     const cancellations = this.#story.orders.map(async ({ id, type, cancelAtMs }) => {
       if (cancelAtMs === undefined) return;
       await sleep(clock, cancelAtMs);
-      await client.cancel(type, id);
+      await client.cancel(type, id).catch(ignoreRefusalAfterTimeout);
     });
     const cancelled = Promise.allSettled(cancellations);
 

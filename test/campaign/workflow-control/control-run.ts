@@ -17,6 +17,7 @@ import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { Worker, type FaultStep, type WorkerPlace } from '../workflow-crashes/worker.js';
 import { isAccepted } from '../refused-retries.js';
+import { ignoreRefusalAfterTimeout } from '../refused-cancellations.js';
 import { generateControl, type ControlCall, type ControlProgram } from './control-program.js';
 import { ControlLedger, ControlState, controlWorkflows } from './control-workflows.js';
 
@@ -167,7 +168,7 @@ function send(client: WorkflowClient, { call, id: eventId }: ControlCall): Promi
     case 'item':
       return client.signal('main', 'A', 'item', eventId, { eventId, requireRunning: false });
     case 'cancel':
-      return client.cancel('main', 'A');
+      return client.cancel('main', 'A').catch(ignoreRefusalAfterTimeout);
     case 'digest':
       return client.signalWithStart('digest', { id: 'ann', input: '', signal: 'add', payload: eventId, eventId });
     case 'job':

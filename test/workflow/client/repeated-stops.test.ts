@@ -93,29 +93,15 @@ it('a first cancellation with force lets the cleanup wait and refund', async () 
   expect(ledger).toEqual(['deposit ann', 'refund ann']);
 });
 
-it('a cancellation after a timeout lets the cleanup wait and refund', async () => {
+it('a cancellation after a timeout is refused, so the cleanup waits and refunds', async () => {
   const { fleet, api, loan, ledger, after } = await deploy();
   await api.start(loan, { id: 'a', input: 'ann', timeoutMs: hours(1) });
   await fleet.advanceBy(hours(1) + seconds(10));
 
-  await after(api.cancel(loan, 'a'));
+  await expect(api.cancel(loan, 'a')).rejects.toThrow('cancel it with "force"');
   await after(api.signal('loan', 'a', 'returned'));
 
   expect(ledger).toEqual(['deposit ann', 'refund ann']);
-});
-
-it('the worker warns that a cancellation after a timeout has no effect, and names the remedy', async () => {
-  const { fleet, api, loan, after, statusOf } = await deploy();
-  const warnings = () => fleet.logs.filter(({ message }) => message.includes('cancel it with "force"'));
-  await api.start(loan, { id: 'a', input: 'ann', timeoutMs: hours(1) });
-  await fleet.advanceBy(hours(1) + seconds(10));
-  expect(warnings()).toEqual([]);
-
-  await after(api.cancel(loan, 'a'));
-
-  expect(warnings()).toMatchObject([{ level: 'warn', fields: { workflow: 'loan', id: 'a' } }]);
-  await after(api.cancel(loan, 'a', { force: true }));
-  expect(await statusOf('loan')).toBe('cancelled');
 });
 
 describe('a run that is stuck at its refund', () => {

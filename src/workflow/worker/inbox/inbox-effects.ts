@@ -126,9 +126,12 @@ function effectOfCancel(item: CancelItem, execution: Execution, seq: number, atM
   return { entry: { kind: 'cancelled', atMs, seq }, isKeptForNextRun: continues };
 }
 
-/** Only a forced cancellation may abort the cleanup that an earlier cancellation or a timeout has begun. */
+/**
+ * Only a forced cancellation may abort the cleanup that an earlier one has begun. A first cancellation that follows a
+ * timeout takes effect, because its sender would not learn otherwise (`timed-out-runs.ts`).
+ */
 export function reachesCode({ isForced }: CancelItem, execution: Execution): boolean {
-  return (isForced === true || !execution.isCancelled) && execution.acceptsCancellation;
+  return (isForced === true || execution.lastCancelSeq === undefined) && execution.acceptsCancellation;
 }
 
 async function effectOfSignal(

@@ -60,14 +60,6 @@ export class RunInputs {
   /** Call when the code has nothing to receive. */
   onWaiting(): void {
     this.#resultsWithoutWait = 0;
-    if (this.#isCancelledAfterTimeout) this.#leased.log.warnOfCancellationAfterTimeout();
-  }
-
-  /** Whether the first cancellation has come after the timeout, while the code waits for something that it could reject. */
-  get #isCancelledAfterTimeout(): boolean {
-    const execution = this.#execution;
-    if (!execution.isCancelled || execution.lastCancelSeq !== undefined) return false;
-    return this.#leased.inbox.has('cancel') && execution.acceptsCancellation && !this.hasPendingCancellation;
   }
 
   /**

@@ -44,6 +44,7 @@ function childOf(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage =
       run,
       createdMs: child.createdMs,
       cancelledMs: zeroMs + cancelledMs,
+      hasTimedOut: false,
       detachedCommands: new Set(isDetached ? [0] : []),
       leftMsByChild: new Map(leftMs === undefined ? [] : [[workflowKeyString(child), zeroMs + leftMs]]),
       parent: parent === undefined ? undefined : parentNamed(parent),

@@ -2,7 +2,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { days, defineHandler, hours, minutes, poison, success, topic } from 'pulsework';
 import { checkSaga, memoryOutbox } from 'pulsework/testing';
-import { Workflow, remoteStep, stepResult, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
+import {
+  Workflow,
+  defineWorkflow,
+  remoteStep,
+  stepResult,
+  workflowEvents,
+  type ExtendedFlow,
+} from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import {
@@ -259,4 +266,20 @@ it('checkSaga says where it stops following a loop that catches every refusal', 
   expect(emitWarning.mock.calls.map(([message]) => message)).toEqual([
     'checkSaga: tried no fault at ask #6 of order A-1, which ran only after 5 other faults',
   ]);
+});
+
+it('checkSaga passes a saga whose timeout makes it refuse an injected cancellation', async () => {
+  const runs = await runsOf((provider) => ({
+    definitions: [
+      defineWorkflow({
+        name: 'order',
+        version: 1,
+        input: z.unknown(),
+        timeoutMs: hours(1),
+        run: (flow) => flow.signal('approved').catch(() => buy(flow, provider, 'seat')),
+      }),
+    ],
+  }));
+
+  expect(runs['cancelled-during at seat']).toBe(runs['no fault']);
 });

@@ -1,0 +1,66 @@
+// Refuses the first cancellation of a run that has timed out, until its rollback begins. Its code may be in a cleanup
+// whose wait precedes a refund, or may have caught the timeout in order to continue. Only the sender can know which.
+import { withSubcode } from '../../core/base/error-subcodes.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
+import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { findVersion, isRunnable } from '../define/runnable-workflow.js';
+import { wrongStateError } from '../define/workflow-errors.js';
+import { isIdFromWorkflow } from '../events/workflow-ids.js';
+import { decodeEvent } from '../records/inbox-item.js';
+import { hasReceivedCancellation } from '../records/received-cancellation.js';
+import type { IntakeDependencies } from './intake-dependencies.js';
+
+type Dependencies = Pick<IntakeDependencies, 'records' | 'versions'>;
+
+export function cancellationAfterTimeoutError(key: WorkflowKey): Error {
+  const error = wrongStateError(
+    key,
+    'was not cancelled, because it has timed out and its code may be cleaning up; cancel it with "force" to reject its waits, which can abort a refund',
+  );
+  return withSubcode(error, 'CANCELLATION_AFTER_TIMEOUT');
+}
+
+/** A workflow that cancels another cannot react to a refusal, so its cancellation is stored. */
+export function isRefusableCancellation(event: WorkflowEvent): boolean {
+  if (event.kind !== 'cancel' || isIdFromWorkflow(event.eventId)) return false;
+  const item = decodeEvent(event);
+  return item.kind === 'cancel' && item.isForced !== true;
+}
+
+/**
+ * An unreadable history must not keep anybody from cancelling the run.
+ * @param record spares a read if the caller has it
+ * @throws store errors
+ */
+export async function hasOutlivedTimeout(
+  key: WorkflowKey,
+  record: WorkflowRecord | undefined,
+  deps: Dependencies,
+): Promise<boolean> {
+  if (record !== undefined && !mayHaveTimeout(record, deps)) return false;
+  const { runs } = deps.records;
+  const excerpt = await runs.readCancellationInGroup(key).catch(ignoreDamagedOrUnreadable);
+  if (excerpt?.hasTimedOut !== true) return false;
+  const run = await runs.readOutline(key).catch(ignoreDamagedOrUnreadable);
+  return run !== undefined && !hasCancellation(run) && runsCodeAfterTimeout(run);
+}
+
+/** A contract does not tell the timeout of its workflow. */
+function mayHaveTimeout({ name, version, timeoutMs }: WorkflowRecord, deps: Dependencies): boolean {
+  const workflow = findVersion(deps.versions(name), version);
+  return workflow === undefined || !isRunnable(workflow) || (timeoutMs ?? workflow.options.timeoutMs) !== undefined;
+}
+
+/** A repeat changes nothing, so it needs no refusal. */
+function hasCancellation({ journal, inbox }: WorkflowSnapshot): boolean {
+  return hasReceivedCancellation(journal) || inbox.some((event) => decodeEvent(event).kind === 'cancel');
+}
+
+/** False once the workflow's rollback has begun, which no cancellation disturbs. */
+function runsCodeAfterTimeout({ record, journal }: WorkflowSnapshot): boolean {
+  const timeoutIndex = journal.findIndex(({ kind }) => kind === 'cancelled');
+  if (timeoutIndex < 0 || hasEnded(record.status)) return false;
+  const latest = journal.slice(timeoutIndex).findLast(isCommandEntry);
+  return latest?.command !== 'compensate' || latest.isScoped === true;
+}
