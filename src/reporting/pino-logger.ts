@@ -1,5 +1,6 @@
 // Adapts the user's pino instance, or a compatible object, without importing pino.
 import { ConfigurationError, describeValue, isError } from '../core/base/errors.js';
+import { withUnreportedReads } from '../core/message/rounded-integers.js';
 import { errorLogFields } from '../core/outcome/failure-report.js';
 import type { LogLineLevel, LogFields, Logger } from '../ports/logger.js';
 import { copyFieldsSafely } from './log-fields.js';
@@ -27,7 +28,7 @@ export function pinoLogger(pino: PinoLike): Logger {
     throw new ConfigurationError([`pinoLogger expects a pino logger such as pino(), got ${describeValue(given)}`]);
   }
   const at = (level: LogLineLevel) => (message: string, fields?: LogFields) =>
-    pino[level](toPinoFields(fields), message);
+    withUnreportedReads(() => pino[level](toPinoFields(fields), message));
   return {
     isEnabled: (level) => pino.isLevelEnabled?.(level) ?? true,
     debug: at('debug'),

@@ -3,6 +3,7 @@ import { isError } from '../core/base/errors.js';
 import { errorLogFields } from '../core/outcome/failure-report.js';
 import { checkOptions, option, type OptionTable } from '../core/base/option-table.js';
 import { OptionChecker } from '../core/base/options.js';
+import { withUnreportedReads } from '../core/message/rounded-integers.js';
 import type { LogFields, Logger } from '../ports/logger.js';
 import { systemEnvironment } from './environment.js';
 import { UNREADABLE_VALUE_TEXT, copyFieldsSafely } from '../reporting/log-fields.js';
@@ -31,7 +32,7 @@ export function consoleLogger(options: ConsoleLoggerOptions = {}): Logger {
   const at = (level: LogLevel) => {
     const enabled = LOG_LEVELS.indexOf(level) >= threshold;
     return (message: string, fields?: LogFields): void => {
-      if (enabled) write(formatLine(level, message, fields), level);
+      if (enabled) withUnreportedReads(() => write(formatLine(level, message, fields), level));
     };
   };
   return {

@@ -28,20 +28,40 @@ export function findRoundedIntegerError(thrown: unknown): Error | undefined {
 /** The number that each throwing getter stands for. */
 const hiddenNumberByGetter: WeakMap<object, number> = new WeakMap();
 const payloadsWithHiddenIntegers: WeakSet<object> = new WeakSet();
+let areReadsReported = true;
+
+type OnRead = (error: Error) => void;
+
+/** Learns of each read that throws, also if the code catches the error. */
+export interface RoundedReadWatcher {
+  /** Called only for a payload that has a rounded integer. */
+  watchRoundedReads(): OnRead;
+}
+
+/** Runs synchronous code that catches the error of a read on purpose, such as a logger. No watcher learns of its reads. */
+export function withUnreportedReads<T>(run: () => T): T {
+  const wereReadsReported = areReadsReported;
+  areReadsReported = false;
+  try {
+    return run();
+  } finally {
+    areReadsReported = wereReadsReported;
+  }
+}
 
 /**
  * Changes `value`, the result of parsing `bytes`, in place.
  * @throws RoundedIntegerError if the value is itself a rounded integer
  */
-export function hideRoundedIntegers(value: unknown, bytes: Uint8Array): void {
+export function hideRoundedIntegers(value: unknown, bytes: Uint8Array, watcher?: RoundedReadWatcher): void {
   if (!mayContainUnsafeInteger(bytes) || !mayHaveUnsafeNumber(value, 0)) return;
   const tokens = new TextDecoder().decode(bytes).match(JSON_TOKEN_PATTERN) ?? [];
   const rounded = tokens.filter((token) => /^-?\d{16,}$/.test(token) && String(Number(token)) !== token);
-  if (rounded.length > 0) hideNumbers(value, new Set(rounded.map(Number)));
+  if (rounded.length > 0) hideNumbers(value, new Set(rounded.map(Number)), watcher?.watchRoundedReads());
 }
 
 /** Makes each field with one of these numbers throw when it is read. @throws like `hideRoundedIntegers` */
-export function hideNumbers(value: unknown, numbers: ReadonlySet<unknown>): void {
+export function hideNumbers(value: unknown, numbers: ReadonlySet<unknown>, onRead?: OnRead): void {
   if (numbers.has(value)) throw new RoundedIntegerError('payload');
   if (typeof value !== 'object' || value === null) return;
   payloadsWithHiddenIntegers.add(value);
@@ -49,15 +69,17 @@ export function hideNumbers(value: unknown, numbers: ReadonlySet<unknown>): void
   for (const [holder, path] of pathByHolder) {
     for (const [name, part] of Object.entries(holder) as [string, unknown][]) {
       const partPath = Array.isArray(holder) ? `${path}[]` : `${path}.${name}`;
-      if (numbers.has(part)) hideField(holder, name, part as number, partPath);
+      if (numbers.has(part)) hideField(holder, name, part as number, partPath, onRead);
       else if (typeof part === 'object' && part !== null) pathByHolder.set(part, partPath);
     }
   }
 }
 
-function hideField(holder: object, name: string, number: number, path: string): void {
+function hideField(holder: object, name: string, number: number, path: string, onRead: OnRead | undefined): void {
   const get = (): never => {
-    throw new RoundedIntegerError(path);
+    const error = new RoundedIntegerError(path);
+    if (areReadsReported) onRead?.(error);
+    throw error;
   };
   const set = (value: unknown): void => void Object.defineProperty(holder, name, { value, writable: true });
   hiddenNumberByGetter.set(get, number);

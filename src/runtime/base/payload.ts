@@ -4,7 +4,11 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { PulseworkError, catchIfPromise, toError } from '../../core/base/errors.js';
 import { decodeMessage, jsonCodec, textCodec, type Codec, type EncodedPayload } from '../../core/message/codec.js';
 import { copyKey, copyToOwnBuffer, copyToPooledBuffer } from '../../core/message/copy-bytes.js';
-import { findRoundedIntegerError, hideRoundedIntegers } from '../../core/message/rounded-integers.js';
+import {
+  findRoundedIntegerError,
+  hideRoundedIntegers,
+  type RoundedReadWatcher,
+} from '../../core/message/rounded-integers.js';
 
 /** How payloads of one topic are read. */
 export interface PayloadReader {
@@ -40,7 +44,11 @@ export class SchemaMismatch extends DecodeFailure {
 }
 
 /** Returns the validated payload or a DecodeFailure. Asynchronous only if the schema is. */
-export function decodePayload(message: EncodedPayload, { codec, schema, tombstones }: PayloadReader): unknown {
+export function decodePayload(
+  message: EncodedPayload,
+  { codec, schema, tombstones }: PayloadReader,
+  watcher?: RoundedReadWatcher,
+): unknown {
   const { payload: bytes } = message;
   let value: unknown;
   try {
@@ -54,7 +62,7 @@ export function decodePayload(message: EncodedPayload, { codec, schema, tombston
   }
   if (value === null && tombstones === true) return null;
   try {
-    if (codec.writesPlainJson === true && bytes !== null) hideRoundedIntegers(value, bytes);
+    if (codec.writesPlainJson === true && bytes !== null) hideRoundedIntegers(value, bytes, watcher);
     return validate(value, schema);
   } catch (error) {
     return failureIfRounded(error);

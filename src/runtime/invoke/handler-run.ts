@@ -17,6 +17,7 @@ import type { Clock } from '../../ports/clock.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';
 import type { Outcome } from '../../core/outcome/outcome.js';
+import { RoundedReads } from './rounded-reads.js';
 
 /** The call that several runs share. */
 export interface BatchRun {
@@ -55,6 +56,8 @@ export interface ChosenRoute {
 export class HandlerRun {
   /** Set while the message is decoded, if the handler has routes. */
   route: ChosenRoute | undefined;
+  /** Set while the message is decoded, if it has a rounded integer. */
+  roundedReads: RoundedReads | undefined;
   /** Undefined unless the run belongs to a batch. */
   readonly requestCall: RequestCall | undefined;
   /** Whether a run that has waited may still start its handler. A batch asks for its members itself. */
@@ -127,6 +130,12 @@ export class HandlerRun {
   /** See `BatchRun`. An interrupted run may already have left its batch. */
   get mayHaveSummary(): boolean {
     return this.#batch?.mayHaveSummary === true && this.#interruption === undefined;
+  }
+
+  /** See `RoundedReadWatcher`. */
+  watchRoundedReads(): (error: Error) => void {
+    const reads = (this.roundedReads ??= new RoundedReads());
+    return (error) => reads.onRead(error);
   }
 
   /** Leaves the end of the run's idempotency claim to its batch. */
@@ -261,6 +270,11 @@ export class HandlerDelivery implements Delivery {
   /** The `redact` option of the handler, unless `delivery` is a copy. */
   static redactRuleOf(delivery: object): HandlerPlan['redact'] {
     return #plan in delivery ? delivery.#plan.redact : undefined;
+  }
+
+  /** Runs for every message, so it allocates nothing. */
+  static roundedReadsOf(delivery: object): RoundedReads | undefined {
+    return #run in delivery ? delivery.#run.roundedReads : undefined;
   }
 
   /** Returns the internal state behind a delivery. */

@@ -38,7 +38,7 @@ export class PayloadDecoder {
   #decodeReadable(record: DeliveryRecord, run: HandlerRun): unknown {
     const { message } = record;
     if (this.#restorePayload === undefined) {
-      return this.#checkSize(message) ?? decodePayload(message, this.#readerFor(record));
+      return this.#checkSize(message) ?? decodePayload(message, this.#readerFor(record), run);
     }
     return this.#checkSize(message) ?? this.#restoreAndDecode(record, run, this.#restorePayload);
   }
@@ -56,7 +56,7 @@ export class PayloadDecoder {
     return andThen(restorePayload(record, run), (payload) => {
       (this.#restoredBytesByRun ??= new WeakMap()).set(run, payload?.length ?? 0);
       const restored = { ...record.message, payload };
-      return this.#checkSize(restored) ?? decodePayload(restored, this.#readerFor(record));
+      return this.#checkSize(restored) ?? decodePayload(restored, this.#readerFor(record), run);
     });
   }
 

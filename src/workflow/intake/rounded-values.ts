@@ -1,7 +1,12 @@
 // A history stores a whole input, signal or reply, including an integer that JSON parsing has rounded. The workflow's code receives
 // only the output of its schema, so such a value is accepted if the schema ignores the integer.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { findRoundedIntegerError, hideNumbers, revealRoundedIntegers } from '../../core/message/rounded-integers.js';
+import {
+  findRoundedIntegerError,
+  hideNumbers,
+  revealRoundedIntegers,
+  withUnreportedReads,
+} from '../../core/message/rounded-integers.js';
 import type { StepDonePayload } from '../../core/records/step-address.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
@@ -15,7 +20,7 @@ export async function toStoredTriggerValue(
   what: string,
 ): Promise<unknown> {
   try {
-    return toStoredValue(value, what);
+    return withUnreportedReads(() => toStoredValue(value, what));
   } catch (error) {
     if (findRoundedIntegerError(error) === undefined) throw error;
   }

@@ -1,9 +1,29 @@
 // Code that reads an integer which JSON parsing has rounded gets no wrong id. Code that ignores it keeps working.
-import { defineHandler, jsonCodec, minutes, success, textCodec, topic, type Outcome, type Topic } from 'pulsework';
+import { pino } from 'pino';
+import {
+  consoleLogger,
+  defineHandler,
+  hours,
+  idempotent,
+  jsonCodec,
+  memoryIdempotencyStore,
+  minutes,
+  on,
+  pinoLogger,
+  skip,
+  success,
+  textCodec,
+  topic,
+  type Delivery,
+  type HandlerOptions,
+  type Outcome,
+  type Plugin,
+  type Topic,
+} from 'pulsework';
 import { losslessJsonCodec } from 'pulsework/schemas';
 import { testRuntime } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, signalOn, startOn, type WorkflowDefinition } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { problemLog } from '../../support/problem-log.js';
@@ -156,4 +176,146 @@ it.each([
 
   expect(letters).toMatchObject(expected.letters);
   expect((await kit.workflows.describe('ship', 'tea'))?.status ?? 'running').toBe(expected.status);
+});
+
+describe('code that catches the error of the read', () => {
+  type Handle = (delivery: Delivery<Order>) => Outcome | Promise<Outcome>;
+
+  const book: Handle = ({ payload }) => success(topic('bookings').message(payload.id));
+  const skipOnError: Handle = (delivery) => {
+    try {
+      return book(delivery);
+    } catch {
+      return skip('a bad order');
+    }
+  };
+  const catching = (outcome: Outcome): Plugin => ({
+    name: 'catch-all',
+    aroundHandler: (_, next) => Promise.resolve(next()).catch(() => outcome),
+  });
+
+  function toLogLine(payload: unknown): string {
+    try {
+      return JSON.stringify(payload);
+    } catch {
+      return 'unreadable';
+    }
+  }
+
+  async function lettersOf(handle: Handle, options: Pick<HandlerOptions, 'onError' | 'plugins' | 'idempotent'> = {}) {
+    const handler = defineHandler({ name: 'book', source: orders, subscription: 's', handle, ...options });
+    const { letters } = await receive({ handlers: [handler] }, 'orders', ORDER);
+    return letters;
+  }
+
+  it.each<[string, Handle, Parameters<typeof lettersOf>[1]]>([
+    ['a handler', skipOnError, {}],
+    ['an asynchronous handler', (delivery) => Promise.resolve(delivery).then(skipOnError), {}],
+    ['a plugin that skips', book, { plugins: [catching(skip('failed'))] }],
+    ['a plugin that acknowledges', book, { plugins: [catching(success())] }],
+    [
+      'a rule for an error that replaces it',
+      (delivery) =>
+        Promise.resolve(delivery)
+          .then(book)
+          .catch(() => Promise.reject(new RangeError('a bad order'))),
+      { onError: [on(RangeError, () => skip('a bad order'))] },
+    ],
+  ])('does not discard the message in %s', async (_, handle, options) => {
+    expect(await lettersOf(handle, options)).toMatchObject([LETTER]);
+  });
+
+  it('does not record the message as done', async () => {
+    const guard = idempotent({ key: () => 'tea', scope: 'book', store: memoryIdempotencyStore(), ttlMs: hours(1) });
+    const handler = defineHandler({
+      name: 'book',
+      source: orders,
+      subscription: 's',
+      handle: skipOnError,
+      idempotent: guard,
+    });
+    const { letters } = await receive({ handlers: [handler] }, 'orders', ORDER, ORDER);
+
+    expect(letters).toMatchObject([LETTER, LETTER]);
+  });
+
+  it('does not discard the other messages of a batch', async () => {
+    const booked: number[] = [];
+    const handler = defineHandler({
+      name: 'book',
+      source: orders,
+      subscription: 's',
+      batch: { maxMessages: 3, maxWaitMs: 10_000 },
+      handle: (deliveries) => {
+        try {
+          booked.push(...deliveries.map(({ payload }) => payload.id));
+          return success();
+        } catch {
+          return skip('a bad batch');
+        }
+      },
+    });
+    const { letters } = await receive({ handlers: [handler] }, 'orders', '{"id":1}', ORDER, '{"id":2}');
+
+    expect(letters).toMatchObject([LETTER]);
+    expect(booked).toEqual([1, 2]);
+  });
+
+  it('does not discard the message in the id of a trigger', async () => {
+    const id = ({ payload }: Delivery<Order>) =>
+      toLogLine(payload) === 'unreadable' ? skip('a bad order') : payload.sku;
+    const ship = defineWorkflow({
+      name: 'ship',
+      version: 1,
+      input: Sku,
+      triggers: [startOn(orders, { id })],
+      run: async () => null,
+    });
+    const { letters } = await receive(
+      { workflows: { store: memoryWorkflowStore(), definitions: [ship] } },
+      'orders',
+      ORDER,
+    );
+
+    expect(letters).toMatchObject([LETTER]);
+  });
+
+  it.each([
+    ['consoleLogger', (write: (line: string) => void) => consoleLogger({ level: 'info', write })],
+    ['pinoLogger', (write: (line: string) => void) => pinoLogger(pino({}, { write }))],
+  ])('may skip a message that %s has logged', async (_, createLogger) => {
+    const lines: string[] = [];
+    const logger = createLogger((line) => lines.push(line));
+
+    expect(await lettersOf(({ payload }) => (logger.info('ignored', { payload }), skip('not coffee')))).toEqual([]);
+    expect(lines).toHaveLength(1);
+  });
+
+  it('may skip a message that a plugin logs before and after the handler', async () => {
+    const lines: string[] = [];
+    const logging: Plugin = {
+      name: 'log',
+      async aroundHandler({ payload }, next) {
+        lines.push(toLogLine(payload));
+        const outcome = await next();
+        lines.push(toLogLine(payload));
+        return outcome;
+      },
+    };
+
+    expect(await lettersOf(() => skip('not coffee'), { plugins: [logging] })).toEqual([]);
+    expect(lines).toEqual(['unreadable', 'unreadable']);
+  });
+
+  it('may complete or retry a message that its own logger has read', async () => {
+    const lines: string[] = [];
+    const letters = await lettersOf(({ payload, attempt }) => {
+      lines.push(toLogLine(payload));
+      if (attempt === 1) throw new Error('the database is busy');
+      return success();
+    });
+
+    expect(letters).toEqual([]);
+    expect(lines).toEqual(['unreadable', 'unreadable']);
+  });
 });
