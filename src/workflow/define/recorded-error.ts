@@ -7,7 +7,7 @@ import { redactBytes, redactText, type Redact } from '../../core/outcome/redacti
 import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { toStoredValue, fromStoredValue, mapStoredBytes } from './plain-value.js';
-import { isBasicAuth, withoutRequestHeaders } from './stored-headers.js';
+import { isBasicAuth, toStorableErrorField } from './stored-headers.js';
 import { WorkflowError, describeKey } from './workflow-errors.js';
 
 const MAX_CUSTOM_FIELDS_BYTES = 8 * 1024;
@@ -87,7 +87,7 @@ function storableCustomFieldsOf(error: Error, redact: Redact | undefined): (read
 
 function storedFieldOf(error: Error, name: string): unknown {
   const copy = fromStoredValue(toStoredValue(Reflect.get(error, name), name));
-  return toStoredValue(withoutRequestHeaders(name, copy), name);
+  return toStoredValue(toStorableErrorField(name, copy), name);
 }
 
 /** Workflow code reads such an id, and a broad pattern would match some of them by chance. */

@@ -3,19 +3,40 @@ import { isNamedLikeHeaders, mayHoldHeaders } from '../../core/outcome/http-head
 
 const RESPONSE_FIELD = /^res(?:ponse)?(?:_?headers)?$/i;
 const CREDENTIAL_HEADER = /authorization|cookie|key|token|secret/i;
-/** Stripe and OpenAI put the response's headers on the error itself, and workflow code sleeps for this one. */
-const RETRY_AFTER_HEADER = /^retry-after(?:-ms)?$/i;
+/** These parts of a name look like a credential, but name a quota, a page or a request. */
+const HARMLESS_NAME_PART = /-tokens\b|(?:continuation|page|next|sync)-?token|idempotency-key/gi;
+/** Stripe and OpenAI put the response's headers on the error itself, and workflow code sleeps for these. */
+const DELAY_HEADER = /^retry-after(?:-ms)?$|^ratelimit$|rate-?limit.*-(?:limit|remaining|reset|used|policy)\b/i;
+const CUSTOM_HEADER = /^x-/i;
+
+/** Like `withoutRequestHeaders`, for a field of the error itself. A CSV parser lists its columns as `headers`. */
+export function toStorableErrorField(name: string, value: unknown): unknown {
+  return name === 'headers' && isListOfColumns(value) ? value : withoutRequestHeaders(name, value);
+}
+
+/** An HTTP client lists its headers as lines, as pairs, or as names that alternate with values. */
+function isListOfColumns(value: unknown): boolean {
+  if (!Array.isArray(value)) return false;
+  const mayAlternate = value.length % 2 === 0;
+  return value.every((item: unknown, index) => {
+    if (typeof item !== 'string' || /[:=]|^(?:bearer|basic) /i.test(item)) return false;
+    const mayBeName = mayAlternate && index % 2 === 0;
+    return !mayBeName || !(isCredentialHeader(item) || CUSTOM_HEADER.test(item));
+  });
+}
+
+function isCredentialHeader(header: string): boolean {
+  return CREDENTIAL_HEADER.test(header.replaceAll(HARMLESS_NAME_PART, ''));
+}
 
 /**
  * @param value a copy of the field, which has only storable types and no cycles
  * @returns undefined if nothing of the field may be stored
  */
-export function withoutRequestHeaders(name: string, value: unknown, ownerName = ''): unknown {
+function withoutRequestHeaders(name: string, value: unknown, ownerName = ''): unknown {
   if (isNamedLikeHeaders(name) && mayHoldHeaders(name, value)) {
     const isOfResponse = RESPONSE_FIELD.test(name) || (name === 'headers' && RESPONSE_FIELD.test(ownerName));
-    return selectHeaders(value, (header) =>
-      isOfResponse ? !CREDENTIAL_HEADER.test(header) : RETRY_AFTER_HEADER.test(header),
-    );
+    return selectHeaders(value, (header) => !isCredentialHeader(header) && (isOfResponse || DELAY_HEADER.test(header)));
   }
   const cleanItem = (item: unknown): unknown => withoutRequestHeaders('', item);
   const cleanEntry = ([key, part]: readonly [unknown, unknown]): [unknown, unknown] => [
