@@ -10,11 +10,18 @@ import {
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import { findAddedFields, groupAddedFields, type AddedField } from '../values/added-fields.js';
+import {
+  findAddedFields,
+  groupAddedFields,
+  nameOfAddedField,
+  watchAbsentFields,
+  type AddedField,
+} from '../values/added-fields.js';
 import { Execution, type ExecutionDependencies } from './execution.js';
 import { warnOnce } from '../values/field-warnings.js';
 import { findInputEntry, parseOnce } from '../values/parsed-values.js';
 import { isContainer, withValueAt } from '../values/value-paths.js';
+import { splitIntoTurns, type RecordedTurn } from './turns.js';
 
 /** Bounds the replays of a run that stays blocked. */
 const MAX_PATCH_TRIALS = 32;
@@ -116,8 +123,45 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
   const filled = isMismatched(withAll.execution) ? await fillEachField(added, replayed, replayWithFields) : withAll;
   // A blocked run records no default, so that the deploy which frees it may choose another.
   if (filled.execution.problem !== undefined) return { execution: filled.execution, amendments: replayed.amendments };
+  const receivable = added.filter((field) => filled.absentFields?.includes(nameOfAddedField(field)) !== true);
+  const used = await findFieldUsedWhileAbsent(run, replayed, receivable);
+  if (used !== undefined) {
+    replayed.execution.block(describeLateDefault(used), 'WORKFLOW_MISTAKE');
+    return replayed;
+  }
   for (const field of filled.absentFields ?? []) warnOnce(run, run.deps.logger, ABSENT_FIELD_WARNING, field);
   return filled;
+}
+
+/**
+ * Finds a field that the code read before it did work. No history shows whether that work used the field. If it did, the
+ * default would contradict it, and if only later work does, that work would get `undefined`.
+ */
+async function findFieldUsedWhileAbsent(
+  { workflow, record, journal, deps }: Run,
+  unfilled: ReplayedRun,
+  fields: readonly AddedField[],
+): Promise<AddedField | undefined> {
+  const lastWorkTurn = splitIntoTurns(journal).findLastIndex(hasWork);
+  // Code that cannot follow the history without the fields has not written it.
+  if (lastWorkTurn === -1 || fields.length === 0 || unfilled.execution.problem !== undefined) return undefined;
+  let used: AddedField | undefined;
+  const trial = new Execution(workflow, record, deps);
+  trial.values.observeInput = (input) =>
+    watchAbsentFields(input, fields, (field) => {
+      if (trial.turn <= lastWorkTurn) used ??= field;
+    });
+  await trial.replay([...journal, ...unfilled.amendments]);
+  return used;
+}
+
+/** Whether a value can have left the run in this turn. */
+function hasWork({ commands, hasNotes }: RecordedTurn): boolean {
+  return hasNotes === true || commands.some(({ command }) => command !== 'sleep' && command !== 'signal');
+}
+
+function describeLateDefault(field: AddedField): string {
+  return `the input field ${JSON.stringify(nameOfAddedField(field))} has a new default, but the code reads it before work that this run has done without it; make the field optional and give it a fallback in the code, or read it only where it is needed`;
 }
 
 /** Leaves out only the fields with which the code departs from the history. */

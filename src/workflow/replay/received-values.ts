@@ -52,6 +52,8 @@ export function readStoredValue(stored: unknown): ValidationResult {
 }
 
 export class ReceivedValues {
+  /** Lets a trial replay watch how the code uses its recorded input. */
+  observeInput: ((input: unknown) => unknown) | undefined;
   /** The paths of the constants that the code has received as copies. */
   readonly changedConstants: string[] = [];
   readonly #host: ValueHost;
@@ -141,7 +143,7 @@ export class ReceivedValues {
     this.#parsedInput = recorded?.parsed;
     const hasRun = journal.some((entry) => isCommandEntry(entry) || entry.kind === 'ended');
     const isParsed = hasRun || (recorded !== undefined && recorded.parsed?.isUnrecorded !== true);
-    if (isParsed) return this.#readRecorded(schema, stored, recorded?.parsed);
+    if (isParsed) return this.#observed(await this.#readRecorded(schema, stored, recorded?.parsed));
     const checked = orAccepted(await parseKept(schema, stored, recorded?.parsed), inputAcceptanceOf(this.#host.record));
     if ('problem' in checked) return checked;
     this.#parsedInput = checked.parsed;
@@ -149,6 +151,10 @@ export class ReceivedValues {
     this.#warnOfStrippedFields(schema, stored, checked.parsed);
     this.#warnOfSecrets(schema, stored, checked.parsed);
     return readParsed(schema, stored, checked.parsed);
+  }
+
+  #observed(input: ValidationResult): ValidationResult {
+    return 'value' in input && this.observeInput !== undefined ? { value: this.observeInput(input.value) } : input;
   }
 
   /** Returns the entry of the parsed input, unless the journal has it or needs none. The caller must record it. */

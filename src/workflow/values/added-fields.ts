@@ -1,4 +1,5 @@
-// Finds the input fields that a deploy has added.
+// Finds the input fields that a deploy has added, and watches whether workflow code notices their absence.
+import { groupBy } from '../../core/base/group-by.js';
 import { isContainer, type ValuePath } from './value-paths.js';
 
 export interface AddedField {
@@ -22,12 +23,35 @@ function isPlainData(stored: unknown): stored is Readonly<Record<string, unknown
 
 /** Groups the fields by their paths without indexes, such as `lines.unit`. The items of an array share a schema. */
 export function groupAddedFields(fields: readonly AddedField[]): ReadonlyMap<string, readonly AddedField[]> {
-  const groups = new Map<string, AddedField[]>();
-  for (const field of fields) {
-    const name = field.path.filter((part) => !/^\d+$/.test(part)).join('.');
-    const group = groups.get(name) ?? [];
-    group.push(field);
-    groups.set(name, group);
-  }
-  return groups;
+  return groupBy(fields, nameOfAddedField);
+}
+
+export function nameOfAddedField({ path }: AddedField): string {
+  return path.filter((part) => !/^\d+$/.test(part)).join('.');
+}
+
+/** Returns an input that reports each operation whose result would differ if a field were present. */
+export function watchAbsentFields(
+  input: unknown,
+  fields: readonly AddedField[],
+  onNoticed: (field: AddedField) => void,
+  depth = 0,
+): unknown {
+  if (fields.length === 0 || !isContainer(input)) return input;
+  const fieldsByName = groupBy(fields, ({ path }) => path[depth]);
+  const parts = Object.entries(input).map(
+    ([name, part]) => [name, watchAbsentFields(part, fieldsByName.get(name) ?? [], onNoticed, depth + 1)] as const,
+  );
+  if (Array.isArray(input)) return parts.map(([, part]) => part);
+  const absent = fields.filter(({ path }) => path.length === depth + 1);
+  const notice = <T>(result: T, name?: PropertyKey): T => {
+    for (const field of absent) if (name === undefined || field.path[depth] === name) onNoticed(field);
+    return result;
+  };
+  return new Proxy(Object.fromEntries(parts), {
+    get: (target, name) => notice<unknown>(Reflect.get(target, name), name),
+    has: (target, name) => notice(Reflect.has(target, name), name),
+    getOwnPropertyDescriptor: (target, name) => notice(Reflect.getOwnPropertyDescriptor(target, name), name),
+    ownKeys: (target) => notice(Reflect.ownKeys(target)),
+  });
 }

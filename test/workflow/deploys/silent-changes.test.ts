@@ -52,6 +52,60 @@ describe('an added input field', () => {
     expect(await resultAfterDeploy(before, after, { cents: 500 })).toBe(1_000);
   });
 
+  describe('in a run that has done work', () => {
+    const WithFee = Priced.extend({ fee: z.number().default(5) });
+    const quoteAndCharge: Run = async (flow, { cents, fee }) => {
+      const total = Number(cents) + Number(fee ?? 0);
+      const quoted = await flow.step('quote', () => total);
+      await flow.signal('approved');
+      return { quoted, charged: total };
+    };
+    const quoting = order(quoteAndCharge, { input: Priced });
+
+    it.each<[string, Run]>([
+      ['reads', quoteAndCharge],
+      ['copies', (flow, input) => quoteAndCharge(flow, { ...input })],
+    ])('blocks code that %s the field before that work, until the field is optional', async (_, run) => {
+      const test = await started(order(run, { input: Priced }), { cents: 100 });
+      await test.restart(order(run, { input: WithFee }));
+      await test.signal('order', 'A', 'approved');
+      await expect(test.result('order', 'A')).rejects.toThrow(/"fee" has a new default.*make the field optional/);
+
+      await test.restart(order(run, { input: Priced.extend({ fee: z.number().optional() }) }));
+      expect(await test.result('order', 'A')).toEqual({ quoted: 100, charged: 100 });
+    });
+
+    it('fails the rehearsal of code that would be blocked', async () => {
+      const after = order(quoteAndCharge, { input: WithFee });
+      expect(await rehearsed(quoting, after, { cents: 100 })).toMatchObject(fails(/"fee" has a new default/));
+    });
+
+    it('has its default in code that reads it after that work', async () => {
+      const after = order(
+        async (flow, input) => {
+          await flow.step('quote', () => null);
+          const { fee } = input;
+          await flow.signal('approved');
+          return fee;
+        },
+        { input: WithFee },
+      );
+      expect(await resultAfterDeploy(quoting, after, { cents: 100 })).toBe(5);
+    });
+
+    it('has its default in code that cannot have done that work without it', async () => {
+      const after = order(
+        async (flow, input) => {
+          const fee = (input['fee'] as number).toFixed(1);
+          await quoteAndCharge(flow, input);
+          return fee;
+        },
+        { input: WithFee },
+      );
+      expect(await resultAfterDeploy(quoting, after, { cents: 100 })).toBe('5.0');
+    });
+  });
+
   it('has its default although the history rules out another one', async () => {
     const after = order(
       async (flow, { isChecked, currency }) => {
