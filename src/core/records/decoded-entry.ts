@@ -4,6 +4,7 @@ import type {
   HeldMessage,
   JournalEntry,
   JournalNote,
+  MovedDeadline,
   ParsedValue,
   CommandEntry,
   ReturnedMessages,
@@ -25,6 +26,7 @@ type MarkerContent =
   | { readonly kind: 'rejected-step'; readonly name: string }
   | { readonly kind: 'rejected-operation'; readonly operation: string }
   | { readonly kind: 'extended-timeout'; readonly at: number; readonly dueMs: number }
+  | ({ readonly kind: 'moved-deadline' } & MovedDeadline)
   | ({ readonly kind: 'receipt' } & StepReceipt)
   | { readonly kind: 'asks-again'; readonly at: number }
   | ({ readonly kind: 'streamed' } & StreamWriter)
@@ -53,6 +55,12 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (entry.rejectedOperation !== undefined) {
     return { kind: 'rejected-operation', operation: entry.rejectedOperation, format, atMs };
   }
+  if (entry.movedDeadline !== undefined) return { kind: 'moved-deadline', ...entry.movedDeadline, format, atMs };
+  return decodeStepMarker(entry, format) ?? { kind: 'format', format, atMs };
+}
+
+function decodeStepMarker(entry: CommandEntry, format: number): Marker | undefined {
+  const { atMs } = entry;
   if (entry.extendedStep !== undefined) {
     return { kind: 'extended-timeout', at: entry.extendedStep, dueMs: entry.dueMs ?? atMs, format, atMs };
   }
@@ -62,7 +70,7 @@ export function decodeMarker(entry: JournalEntry): Marker | undefined {
   if (entry.returnedMessages !== undefined) {
     return { kind: 'messages', ...entry.returnedMessages, held: entry.heldMessages ?? [], format, atMs };
   }
-  return { kind: 'format', format, atMs };
+  return undefined;
 }
 
 export function entriesOfKind<Kind extends DecodedEntry['kind']>(

@@ -127,6 +127,10 @@ function describeMarker(
   if (marker.kind === 'extended-timeout') {
     return [['timeout extended', `by ${formatDuration(marker.dueMs - marker.atMs)} after an outage`]];
   }
+  if (marker.kind === 'moved-deadline') {
+    const detail = marker.hasBlockedChild ? 'waits, because a child is blocked' : 'starts again after a block';
+    return [[commands[marker.at]?.name ?? 'deadline', detail]];
+  }
   return undefined;
 }
 

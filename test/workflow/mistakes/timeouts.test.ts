@@ -1,7 +1,7 @@
 // A timeout does not undo an order that only waits for the correction of a mistake.
-import { minutes, poison } from 'pulsework';
-import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { hours, minutes, poison } from 'pulsework';
+import { defineWorkflow, type ExtendedFlow, type ScopeOptions } from 'pulsework/workflow';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 import { Shop, startOrder, workflow } from '../sagas/saga-kit.js';
@@ -84,4 +84,70 @@ it.each<[string, Ending, string]>([
   const { statusAfter } = await startOrder(order, shipping);
 
   expect(await statusAfter(minutes(30))).toBe(status);
+});
+
+describe.each<ScopeOptions>([{ timeoutMs: minutes(10) }, BOUNDS])('a scope with %o', (bounds) => {
+  function release(shop: Shop, work: Ending, isFixed: boolean, place: 'child' | 'grandchild' | 'run' | 'sibling') {
+    const shipping = workflow('shipping', async (flow) => void (await work(flow, isFixed)));
+    const parcel = workflow('parcel', (flow) => flow.child(shipping, null));
+    const order = workflow('order', async (flow) => {
+      await shop.book(flow, 'charge');
+      if (place === 'sibling') flow.child(shipping, null).catch(() => undefined);
+      const inScope = {
+        child: () => flow.child(shipping, null),
+        grandchild: () => flow.child(parcel, null),
+        run: () => work(flow, isFixed),
+        sibling: () => flow.signal('delivered'),
+      };
+      await flow.scope('delivery', async () => void (await inScope[place]()), bounds);
+    });
+    return [order, shipping, parcel] as const;
+  }
+
+  const ratedAndPacked: Ending = async (flow, isFixed) => {
+    await flow.step('label', () => null);
+    await rating(flow, isFixed);
+    await flow.sleep('pack', minutes(8));
+  };
+
+  it.each(['child', 'grandchild', 'run'] as const)('waits for the fix of a mistake in its %s', async (place) => {
+    const shop = new Shop();
+    const { fleet, statusAfter, format } = await startOrder(...release(shop, ratedAndPacked, false, place));
+    expect(await statusAfter(hours(3))).toBe(place === 'run' ? 'blocked' : 'running');
+
+    await fleet.deploy(running(...release(shop, ratedAndPacked, true, place)));
+
+    expect([await statusAfter(minutes(20)), shop.effects]).toEqual(['completed', ['charge']]);
+    expect(await format()).toBe(8);
+  });
+
+  it.each(['child', 'run'] as const)('times out after the fix if its %s then takes too long', async (place) => {
+    const shop = new Shop();
+    const hanging: Ending = async (flow, isFixed) => {
+      await ratedAndPacked(flow, isFixed);
+      await flow.signal('delivered');
+    };
+    const { fleet, statusAfter, handle } = await startOrder(...release(shop, hanging, false, place));
+    await statusAfter(hours(3));
+    const { journal } = await handle().history();
+
+    await fleet.deploy(running(...release(shop, hanging, true, place)));
+
+    expect(journal.length).toBeLessThan(25);
+    expect(await statusAfter(minutes(9))).toBe('running');
+    expect([await statusAfter(minutes(70)), shop.effects]).toEqual(['failed', ['charge', 'undo charge']]);
+  });
+
+  it.each<[string, Ending, 'child' | 'sibling']>([
+    ['is slow', (flow) => flow.sleep('pack', hours(1)), 'child'],
+    ['is blocked outside the scope', rating, 'sibling'],
+  ])('times out in time if a child %s', async (_, work, place) => {
+    const { statusAfter, handle } = await startOrder(...release(new Shop(), work, false, place));
+    await statusAfter(minutes(10));
+
+    const { journal } = await handle().history();
+    expect(journal).toContainEqual(
+      expect.objectContaining({ note: { kind: 'scope', name: 'delivery', outcome: 'timed out' } }),
+    );
+  });
 });

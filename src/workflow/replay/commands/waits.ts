@@ -5,6 +5,7 @@ import type {
   CommandEntry,
   JournalEntry,
   JournalError,
+  MovedDeadline,
 } from '../../../core/records/workflow-journal.js';
 import { stepFailedError } from '../../define/recorded-error.js';
 import { Command, type CommandContext } from '../command.js';
@@ -29,6 +30,12 @@ abstract class WaitCommand<Work> extends Command {
 
 export class SleepCommand extends WaitCommand<SleepWork> {
   readonly kind = 'sleep';
+  /** The latest move, if this is the deadline of a scope. */
+  moved: MovedDeadline | undefined;
+
+  override get dueMs(): number | undefined {
+    return this.moved?.dueMs ?? super.dueMs;
+  }
 
   entryFields(atMs: number): Partial<CommandEntry> {
     const { until } = this.work;

@@ -1,11 +1,9 @@
 // Keeps a parent from timing out while a child that it awaits is paused or held. Children do not report that, so the
 // parent reads them at its deadline.
 import { seconds } from '../../../core/base/options.js';
-import { hasEnded } from '../../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
 import { isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
 import type { HistoryLimits } from '../../records/history-limits.js';
-import { childrenLeftBy, isChildOf } from '../../records/left-children.js';
 import { isBlockedByMistake } from '../../records/mistake-blocks.js';
 import type { TimeoutExtension } from '../../records/timeout-extension.js';
 import { isChild } from '../../replay/commands/child.js';
@@ -13,10 +11,9 @@ import { hasOpenEffectQuestion } from '../../rerun/stuck-retry.js';
 import { workflowDeadlineMs } from '../commands/workflow-timeout.js';
 import { storedExtension } from '../inbox/timeout-extensions.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
+import { findDescendant } from './find-descendant.js';
 
 const MIN_CHECK_INTERVAL_MS = seconds(30);
-/** Bounds the delay of a large fan-out's timeout. */
-const MAX_READS = 100;
 
 export class HaltedChildren {
   readonly #run: AdmittedRun;
@@ -53,21 +50,9 @@ export class HaltedChildren {
   /** Returns since when a descendant has been paused or held. */
   async #findHaltBefore(deadlineMs: number): Promise<number | undefined> {
     const { execution, leased } = this.#run;
-    const queue: { readonly key: WorkflowKey; readonly parent: WorkflowKey }[] = execution.open
-      .filter(isChild)
-      .map(({ child: { name, id }, recorded }) => ({
-        key: { name, id: recorded?.child ?? id },
-        parent: leased.record,
-      }));
-    for (const [index, { key, parent }] of queue.entries()) {
-      if (index === MAX_READS) break;
-      const child = await leased.lease.records.runs.readOutline(key, { maxJournalBytes: this.#limits.maxLoadedBytes });
-      if (child === undefined || hasEnded(child.record.status) || !isChildOf(child.record, parent)) continue;
-      const sinceMs = haltedSinceMs(child);
-      if (sinceMs < deadlineMs) return sinceMs;
-      for (const each of childrenLeftBy(child).children) queue.push({ key: each.key, parent: key });
-    }
-    return undefined;
+    const isHalted = (child: WorkflowSnapshot): boolean => haltedSinceMs(child) < deadlineMs;
+    const halted = await findDescendant(leased, execution.open.filter(isChild), this.#limits, isHalted);
+    return halted && haltedSinceMs(halted);
   }
 
   get #stored(): TimeoutExtension {

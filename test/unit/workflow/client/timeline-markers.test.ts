@@ -18,6 +18,11 @@ it.each<[string, Partial<CommandEntry>, string]>([
   ['the chunks of the workflow', { streamed: { stream: 'log', turn: 0 } }, 'stream "log" | written by the workflow'],
   ['a step that asks again', { askingStep: 0 }, 'step "charge" | goes on, because its handler has begun'],
   ['an extended timeout', { extendedStep: 0, dueMs: 5_000 }, 'timeout extended | by 5 s after an outage'],
+  [
+    'a deadline that waits',
+    { movedDeadline: { at: 0, dueMs: 5_000, hasBlockedChild: true } },
+    'charge | waits, because a child is blocked',
+  ],
   ['a received signal', { note: signal }, 'signal "go" | received'],
   ['a kept signal', { note: { ...signal, keptMs: 0 } }, 'signal "go" | kept from the earlier run'],
   [
