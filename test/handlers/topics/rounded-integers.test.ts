@@ -191,7 +191,13 @@ describe('code that catches the error of the read', () => {
   };
   const catching = (outcome: Outcome): Plugin => ({
     name: 'catch-all',
-    aroundHandler: (_, next) => Promise.resolve(next()).catch(() => outcome),
+    async aroundHandler(_, next) {
+      try {
+        return await next();
+      } catch {
+        return outcome;
+      }
+    },
   });
 
   function toLogLine(payload: unknown): string {
