@@ -1,5 +1,7 @@
 // Reading a rounded integer throws. Code that skips a message on any error would then discard it, so that skip becomes
 // the dead letter which the error would have caused.
+import type { Delivery } from '../../core/handler/delivery.js';
+import type { HandlerFunction } from '../../core/handler/handler-definition.js';
 import { findRoundedIntegerError } from '../../core/message/rounded-integers.js';
 import { undecodableOutcome, type Outcome } from '../../core/outcome/outcome.js';
 
@@ -19,10 +21,10 @@ export class RoundedReads {
   }
 
   /** Only the reads during this call count, because a plugin that logs the payload does not decide the outcome. */
-  async callHandler(handle: () => Outcome | PromiseLike<Outcome>): Promise<Outcome> {
+  async callHandler(handle: HandlerFunction<unknown>, delivery: Delivery): Promise<Outcome> {
     this.#isInHandler = true;
     try {
-      return await handle();
+      return await handle(delivery);
     } catch (error) {
       this.#uncaughtError = findRoundedIntegerError(error);
       throw error;
