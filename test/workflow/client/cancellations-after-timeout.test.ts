@@ -34,11 +34,11 @@ async function deploy({ catchesTimeout = true } = {}) {
     shop,
     fleet,
     api: await fleet.connectClient([order, basket, clerk]),
-    async startAndTimeOut(name = 'order') {
+    startAndTimeOut: async (name = 'order') => {
       await fleet.workflows.start(name, { id: 'A', input: null });
       await fleet.advanceBy(minutes(61));
     },
-    async statusAfter(waitMs: number) {
+    statusAfter: async (waitMs: number) => {
       await fleet.advanceBy(waitMs);
       return (await fleet.workflows.describe('order', 'A'))?.status;
     },
