@@ -1,5 +1,5 @@
 // Repairs of workflows that take several replays, are interrupted, or meet other traffic.
-import { seconds, skip, topic } from 'pulsework';
+import { hours, minutes, seconds, skip, topic } from 'pulsework';
 import { Messages } from 'pulsework/operations';
 import { memoryWorkflowStore, signalOn, startOn, type WorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
@@ -157,6 +157,23 @@ describe('a replay to a start trigger', () => {
     expect((await replay({ ...STARTS, replace: true })).notes).toContain(
       'Kept 1 unfinished run of pay. A cancelled run must end before it is replaced, so check for paused, blocked and stuck runs.',
     );
+  });
+
+  it('keeps a run that is cleaning up after its timeout, and replaces the others', async () => {
+    const { fleet, publish, replay } = await shop({
+      run: (flow) => waitsForever(flow).finally(() => flow.id === 'b' && flow.sleep('before the refund', hours(1))),
+      workflow: { timeoutMs: hours(1) },
+    });
+    await fleet.workflows.start('pay', { id: 'b', input: bill('b', 999) });
+    await fleet.advanceBy(minutes(61));
+    for (const id of ['a', 'c']) await fleet.workflows.start('pay', { id, input: bill(id, 999) });
+    await publish(bills, bill('a'), bill('b'), bill('c'));
+
+    const { notes } = await replay({ ...STARTS, replace: true });
+
+    expect(notes).toContainEqual(expect.stringMatching(/^Kept 1 unfinished run of pay/));
+    const runs = await Promise.all(['a', 'b', 'c'].map((id) => fleet.workflows.describe('pay', id)));
+    expect(runs).toMatchObject([bill('a'), bill('b', 999), bill('c')].map((input) => ({ status: 'running', input })));
   });
 
   it('cancels no run whose start is before the position from which it continues', async () => {
