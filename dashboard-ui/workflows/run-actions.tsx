@@ -127,8 +127,8 @@ function StopActions({ workflow }: Props): VNode {
         <p>{describeCancellation(workflow)}</p>
         <CancelWarning name={name} id={id} />
         <label>
-          <input type="checkbox" name="force" /> Force: also abort the cleanup of an earlier cancellation, including a
-          refund
+          <input type="checkbox" name="force" /> Force: also abort the cleanup after a cancellation or timeout,
+          including a refund
         </label>
         <DroppedStarts name={name} id={id} />
       </Action>

@@ -247,6 +247,22 @@ describe('the warnings of `cancel`', () => {
     ]);
   });
 
+  it('announce the refusal after a timeout, which does not keep `cancel-all` from the other runs', async () => {
+    const { fleet, order, run, settle } = await withOrders('waiting');
+    await fleet.workflows.start(order, { id: 'loan', input: null, timeoutMs: minutes(1) });
+    await settle();
+    const refusal = '"loan" was not cancelled, because it has timed out';
+
+    expect((await run('cancel order loan --dry-run')).stderr).toContain('A run that has timed out rejects');
+    expect(await run('cancel order loan --yes')).toMatchObject({ code: 1, stderr: expect.stringContaining(refusal) });
+    expect(await run('cancel-all order --yes')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('1 workflow.'),
+      stderr: expect.stringContaining(refusal),
+    });
+    expect(await run('cancel-all order --id loan --force --yes')).toMatchObject({ code: 0 });
+  });
+
   it.each([
     { id: 'asking', step: 'step "credit"' },
     { id: 'remote', step: 'compensation of "charge"' },

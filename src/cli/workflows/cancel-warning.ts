@@ -5,7 +5,7 @@ import { StepsAtRiskFinder, type StepAtRisk } from '../../operations/workflows/s
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
-export const FORCE_HELP = 'also reject the waits of code that has caught an earlier cancellation';
+export const FORCE_HELP = 'also reject the waits of code that has caught a cancellation or a timeout';
 
 const MAX_DESCENDANTS_WITHOUT_QUESTION = 20;
 const SKIPPED_DESCENDANTS_NOTE = `Only ${MAX_DESCENDANTS_WITHOUT_QUESTION} children were checked for steps that may have moved money. The workers log the idempotency key of each held or failing step that has a compensation.`;
@@ -25,7 +25,7 @@ export function describeSecondCancellation(alreadyCancelled: readonly WorkflowKe
   return [
     force
       ? `warning: already cancelled or timed out: ${ids}. A forced cancellation can abort the cleanup in a catch or finally block, including a refund.`
-      : `Already cancelled or timed out: ${ids}. The cleanup continues. If the code has swallowed the cancellation, pass --force.`,
+      : `Already cancelled or timed out: ${ids}. The cleanup continues. A run that has timed out rejects a cancellation until its rollback begins. If the code has swallowed the cancellation or the timeout, pass --force.`,
   ];
 }
 
