@@ -1,7 +1,8 @@
 // A saga waits for the children that it stops, and its rollback waits at a child whose work nothing undoes.
-import { hours, minutes, seconds } from 'pulsework';
+import { days, hours, minutes, seconds } from 'pulsework';
+import { testWorkflow } from 'pulsework/testing';
 import type { ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { running } from '../../stories/support/story.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
 
@@ -145,6 +146,41 @@ describe('a stopped child', () => {
     expect(await statusAfter()).toBe('cancelled');
     expect(undone(shop)).toEqual(['undo charge']);
     expect(stalls()).toEqual([]);
+  });
+
+  it('is reported only while its parent waits for nothing else', async () => {
+    const rental = workflow('rental', (flow) => flow.signal('returned').catch(() => flow.sleep('grace', hours(2))));
+    const order = chargeThen(new Shop(), async (flow) => {
+      const rent = flow.scope('rent', () => flow.child(rental, null, { id: 'R' }));
+      await flow.race({ rent, patience: flow.sleep('patience', minutes(1)) });
+      await flow.signal('bought');
+      await rent;
+    });
+    const { fleet, handle, statusAfter } = await startOrder(order, rental);
+    const stalls = () =>
+      fleet.workers.flatMap(({ runtime }) => runtime.stalls()).filter(({ subkind }) => subkind === 'workflow');
+
+    await statusAfter(minutes(30));
+    expect(stalls()).toEqual([]);
+
+    await handle().signal('bought');
+    await statusAfter(minutes(10));
+    expect(JSON.stringify(stalls())).toContain('pulsework workflows show rental R');
+  });
+
+  it('does not slow a test down by a cleanup of many days', async () => {
+    const shop = new Shop();
+    const rental = workflow('rental', (flow) => flow.signal('returned').catch(() => flow.sleep('grace', days(2))));
+    const order = chargeThen(shop, (flow) => flow.child(rental, null, { id: 'R' }));
+    await using test = await testWorkflow([order, rental]);
+    await test.start(order, { id: 'A', input: null });
+    await test.cancel(order, 'A');
+    const advanceBy = vi.spyOn(test.clock, 'advanceBy');
+
+    await expect(test.result(order, 'A')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
+
+    expect(undone(shop)).toEqual(['undo charge']);
+    expect(advanceBy.mock.calls.filter(([ms]) => ms >= minutes(1)).length).toBeLessThan(20);
   });
 
   it('is reported for as long as no worker runs it', async () => {

@@ -13,9 +13,12 @@ const CHECK_INTERVAL_MS = minutes(5);
 const OVERDUE_THRESHOLD_MS = minutes(1);
 const MAX_READS = 20;
 
-/** Returns when to call `checkStoppedChildren`, or undefined if the run waits for no such child. */
-export function nextChildCheckMs(execution: Execution, nowMs: number): number | undefined {
-  return stoppedChildren(execution).length === 0 ? undefined : nowMs + CHECK_INTERVAL_MS;
+/**
+ * Returns when to call `checkStoppedChildren`, or undefined if the run waits for no such child.
+ * @param scanIntervalMs is long in the test kit, where frequent checks would make a long cleanup slow
+ */
+export function nextChildCheckMs(execution: Execution, nowMs: number, scanIntervalMs: number): number | undefined {
+  return stoppedChildren(execution).length === 0 ? undefined : nowMs + Math.max(CHECK_INTERVAL_MS, scanIntervalMs);
 }
 
 export async function checkStoppedChildren(
@@ -33,11 +36,22 @@ export async function checkStoppedChildren(
     if (record !== undefined && record.status !== 'running') continue;
     const isOverdue = record === undefined || (record.wakeMs ?? Infinity) < nowMs - OVERDUE_THRESHOLD_MS;
     // This worker runs the other children itself.
-    trouble.onChildAwaited(lease.key, key, { hasWorker: !isOverdue || !execution.isRemoteChild(key.name) });
+    const hasWorker = !isOverdue || !execution.isRemoteChild(key.name);
+    if (hasWorker && waitsForOtherWork(execution)) continue;
+    trouble.onChildAwaited(lease.key, key, { hasWorker });
     return;
   }
 }
 
 function stoppedChildren(execution: Execution): readonly ChildCommand[] {
-  return execution.open.filter(isChild).filter(({ isStopped }) => isStopped);
+  const stopped = execution.open.filter(isChild).filter(({ isStopped }) => isStopped);
+  if (stopped.length === 0 || !waitsForOtherWork(execution)) return stopped;
+  return stopped.filter(({ child }) => execution.isRemoteChild(child.name));
+}
+
+/** Such a run is not held up by the cleanup of a child, which may have lost a race. */
+function waitsForOtherWork({ open }: Execution): boolean {
+  return open.some(
+    (command) => !command.isDeadline && !command.isAbandoned && !(isChild(command) && command.isStopped),
+  );
 }
