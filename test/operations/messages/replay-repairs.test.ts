@@ -161,7 +161,11 @@ describe('a replay to a start trigger', () => {
 
   it('keeps a run that is cleaning up after its timeout, and replaces the others', async () => {
     const { fleet, publish, replay } = await shop({
-      run: (flow) => waitsForever(flow).finally(() => flow.id === 'b' && flow.sleep('before the refund', hours(1))),
+      run: (flow) =>
+        waitsForever(flow).catch(async (error: unknown) => {
+          if (flow.id === 'b') await flow.sleep('before the refund', hours(1));
+          throw error;
+        }),
       workflow: { timeoutMs: hours(1) },
     });
     await fleet.workflows.start('pay', { id: 'b', input: bill('b', 999) });
