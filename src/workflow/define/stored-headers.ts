@@ -4,10 +4,12 @@ import { isNamedLikeHeaders, mayHoldHeaders } from '../../core/outcome/http-head
 const RESPONSE_FIELD = /^res(?:ponse)?(?:_?headers)?$/i;
 const CREDENTIAL_HEADER = /authorization|cookie|key|token|secret/i;
 /** These parts of a name look like a credential, but name a quota, a page or a request. */
-const HARMLESS_NAME_PART = /-tokens\b|(?:continuation|page|next|sync)-?token|idempotency-key/gi;
+const HARMLESS_NAME_PART =
+  /(?<=rate-?limit.*)-tokens\b|\b(?:continuation|page|next|nextpage|sync)-?token|idempotency-key/gi;
 /** Stripe and OpenAI put the response's headers on the error itself, and workflow code sleeps for these. */
 const DELAY_HEADER = /^retry-after(?:-ms)?$|^ratelimit$|rate-?limit.*-(?:limit|remaining|reset|used|policy)\b/i;
-const CUSTOM_HEADER = /^x-/i;
+/** A list with such a name is about a request, and not about the columns of a file. */
+const HTTP_HEADER = /^(?:x-|content-|accept$|user-agent$)/i;
 
 /** Like `withoutRequestHeaders`, for a field of the error itself. A CSV parser lists its columns as `headers`. */
 export function toStorableErrorField(name: string, value: unknown): unknown {
@@ -21,7 +23,7 @@ function isListOfColumns(value: unknown): boolean {
   return value.every((item: unknown, index) => {
     if (typeof item !== 'string' || /[:=]|^(?:bearer|basic) /i.test(item)) return false;
     const mayBeName = mayAlternate && index % 2 === 0;
-    return !mayBeName || !(isCredentialHeader(item) || CUSTOM_HEADER.test(item));
+    return !mayBeName || !(isCredentialHeader(item) || HTTP_HEADER.test(item));
   });
 }
 
