@@ -4,6 +4,7 @@
 import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import type { InboxItem } from '../records/inbox-item.js';
+import { isBlockedByMistake, markMistake } from '../records/mistake-blocks.js';
 
 const PAUSED_ERROR_NAME = 'WorkflowPaused';
 
@@ -35,7 +36,8 @@ export function pausedStatus(
 ): WorkflowChange {
   const message = status !== 'running' && error ? error.message : `paused until the ${scope} is unpaused`;
   const fields = { sinceMs: pausedSinceMs({ error }) ?? sinceMs };
-  return { status, waits, error: { name: PAUSED_ERROR_NAME, message, fields } };
+  const paused = { name: PAUSED_ERROR_NAME, message, fields };
+  return { status, waits, error: isBlockedByMistake({ status, error }) ? markMistake(paused) : paused };
 }
 
 /** A worker's view of the paused types. An idle worker reads it only while it knows of a pause. */

@@ -9,9 +9,9 @@ export function isMistake(problem: Error | undefined): boolean {
 }
 
 export function markMistake(error: JournalError): JournalError {
-  return { ...error, fields: { isMistake: true } };
+  return { ...error, fields: { ...error.fields, isMistake: true } };
 }
 
-export function isBlockedByMistake({ status, error }: WorkflowRecord): boolean {
+export function isBlockedByMistake({ status, error }: Pick<WorkflowRecord, 'status' | 'error'>): boolean {
   return status === 'blocked' && error?.fields?.['isMistake'] === true;
 }

@@ -121,6 +121,19 @@ describe.each<ScopeOptions>([{ timeoutMs: minutes(10) }, BOUNDS])('a scope with 
     expect(await format()).toBe(8);
   });
 
+  it('starts again although the blocked run was paused for the fix', async () => {
+    const shop = new Shop();
+    const { fleet, statusAfter } = await startOrder(...release(shop, ratedAndPacked, false, 'run'));
+    await statusAfter(hours(3));
+    await fleet.workflows.pause('order', 'A');
+    await statusAfter(minutes(1));
+
+    await fleet.deploy(running(...release(shop, ratedAndPacked, true, 'run')));
+    await fleet.workflows.unpause('order', 'A');
+
+    expect([await statusAfter(minutes(20)), shop.effects]).toEqual(['completed', ['charge']]);
+  });
+
   it.each(['child', 'run'] as const)('times out after the fix if its %s then takes too long', async (place) => {
     const shop = new Shop();
     const hanging: Ending = async (flow, isFixed) => {
