@@ -6,6 +6,7 @@ import {
   createPatchEntry,
   createInputEntry,
   isCommandEntry,
+  type CommandKind,
   type JournalEntry,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
@@ -21,6 +22,7 @@ import { Execution, type ExecutionDependencies } from './execution.js';
 import { warnOnce } from '../values/field-warnings.js';
 import { findInputEntry, parseOnce } from '../values/parsed-values.js';
 import { isContainer, withValueAt } from '../values/value-paths.js';
+import { annotate } from './new-entries.js';
 import { splitIntoTurns, type RecordedTurn } from './turns.js';
 
 /** Bounds the replays of a run that stays blocked. */
@@ -126,7 +128,7 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
   const receivable = added.filter((field) => filled.absentFields?.includes(nameOfAddedField(field)) !== true);
   const used = await findFieldUsedWhileAbsent(run, replayed, receivable);
   if (used !== undefined) {
-    replayed.execution.block(describeLateDefault(used), 'WORKFLOW_MISTAKE');
+    replayed.execution.block(describeLateField(used), 'WORKFLOW_MISTAKE');
     return replayed;
   }
   for (const field of filled.absentFields ?? []) warnOnce(run, run.deps.logger, ABSENT_FIELD_WARNING, field);
@@ -138,30 +140,50 @@ async function fillAddedFields(run: Run, replayed: ReplayedRun): Promise<Replaye
  * default would contradict it, and if only later work does, that work would get `undefined`.
  */
 async function findFieldUsedWhileAbsent(
-  { workflow, record, journal, deps }: Run,
+  { workflow, record, journal, deps, nowMs }: Run,
   unfilled: ReplayedRun,
   fields: readonly AddedField[],
 ): Promise<AddedField | undefined> {
-  const lastWorkTurn = splitIntoTurns(journal).findLastIndex(hasWork);
+  const [anyField] = fields;
   // Code that cannot follow the history without the fields has not written it.
-  if (lastWorkTurn === -1 || fields.length === 0 || unfilled.execution.problem !== undefined) return undefined;
-  let used: AddedField | undefined;
+  if (anyField === undefined || unfilled.execution.problem !== undefined) return undefined;
+  const lastRecordedTurn = splitIntoTurns(journal).findLastIndex(hasWork);
+  if (lastRecordedTurn === -1 && unfilled.execution.resultsFromEarlierRun === undefined) return undefined;
+  let firstRead: { readonly field: AddedField; readonly turn: number } | undefined;
   const trial = new Execution(workflow, record, deps);
-  trial.values.observeInput = (input) =>
-    watchAbsentFields(input, fields, (field) => {
-      if (trial.turn <= lastWorkTurn) used ??= field;
-    });
+  const onRead = (field: AddedField): void => void (firstRead ??= { field, turn: trial.turn });
+  trial.values.observeInput = (input) => watchAbsentFields(input, fields, onRead);
   await trial.replay([...journal, ...unfilled.amendments]);
-  return used;
+  // `structuredClone` rejects the watched input without reading it.
+  if (trial.problem !== undefined) onRead(anyField);
+  const lastWorkTurn = Math.max(lastRecordedTurn, await deliverKeptResults(trial, nowMs));
+  return firstRead !== undefined && firstRead.turn <= lastWorkTurn ? firstRead.field : undefined;
+}
+
+/** Takes a retry or fork through the results that it keeps. @returns the last turn that asked for finished work, or -1 */
+async function deliverKeptResults(trial: Execution, nowMs: number): Promise<number> {
+  let lastWorkTurn = -1;
+  while (!trial.isOver) {
+    const entry = trial.resultsFromEarlierRun?.nextEntry(nowMs);
+    if (entry === undefined) break;
+    const command = entry.kind === 'completed' ? trial.commands[entry.at] : undefined;
+    if (command !== undefined && isWork(command.kind)) lastWorkTurn = Math.max(lastWorkTurn, command.turn);
+    await trial.apply(annotate(trial, entry));
+  }
+  return lastWorkTurn;
 }
 
 /** Whether a value can have left the run in this turn. */
 function hasWork({ commands, hasNotes }: RecordedTurn): boolean {
-  return hasNotes === true || commands.some(({ command }) => command !== 'sleep' && command !== 'signal');
+  return hasNotes === true || commands.some(({ command }) => isWork(command));
 }
 
-function describeLateDefault(field: AddedField): string {
-  return `the input field ${JSON.stringify(nameOfAddedField(field))} has a new default, but the code reads it before work that this run has done without it; make the field optional and give it a fallback in the code, or read it only where it is needed`;
+function isWork(kind: CommandKind): boolean {
+  return kind !== 'sleep' && kind !== 'signal';
+}
+
+function describeLateField(field: AddedField): string {
+  return `the input field ${JSON.stringify(nameOfAddedField(field))} is new to this run, but the code reads it before work that the run has done without it; make the field optional and give it a fallback in the code, or, if the caller has sent it, read it only where it is needed or behind flow.patched()`;
 }
 
 /** Leaves out only the fields with which the code departs from the history. */

@@ -5,6 +5,7 @@ import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { EntryOfKind } from '../../core/records/decoded-entry.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import { toStoredValue } from '../define/plain-value.js';
+import { withUnwatchedReads } from '../values/added-fields.js';
 import { shortHash } from '../values/run-values.js';
 import type { Command } from './command.js';
 import type { MapRole } from './command-specs.js';
@@ -91,7 +92,7 @@ function objectHashesOf(items: readonly unknown[]): ReadonlySet<string | undefin
 export function objectHashOf(item: unknown): string | undefined {
   if (isScalar(item)) return undefined;
   try {
-    return shortHash(toStoredValue(item, 'an item'));
+    return shortHash(withUnwatchedReads(() => toStoredValue(item, 'an item')));
   } catch {
     return undefined;
   }

@@ -30,6 +30,19 @@ export function nameOfAddedField({ path }: AddedField): string {
   return path.filter((part) => !/^\d+$/.test(part)).join('.');
 }
 
+let isWatching = true;
+
+/** Runs synchronous code of the engine that reads the input, but gives nothing of it to the workflow or its work. */
+export function withUnwatchedReads<T>(run: () => T): T {
+  const wasWatching = isWatching;
+  isWatching = false;
+  try {
+    return run();
+  } finally {
+    isWatching = wasWatching;
+  }
+}
+
 /** Returns an input that reports each operation whose result would differ if a field were present. */
 export function watchAbsentFields(
   input: unknown,
@@ -45,6 +58,7 @@ export function watchAbsentFields(
   if (Array.isArray(input)) return parts.map(([, part]) => part);
   const absent = fields.filter(({ path }) => path.length === depth + 1);
   const notice = <T>(result: T, name?: PropertyKey): T => {
+    if (!isWatching) return result;
     for (const field of absent) if (name === undefined || field.path[depth] === name) onNoticed(field);
     return result;
   };

@@ -1,5 +1,5 @@
 // A deploy either gives a run the right value, or stops it with a remedy. The remedy lets the run continue.
-import { hours, minutes, seconds } from 'pulsework';
+import { hours, minutes, poison, seconds } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow, type WorkflowDefinition, type WorkflowOptions } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -65,11 +65,12 @@ describe('an added input field', () => {
     it.each<[string, Run]>([
       ['reads', quoteAndCharge],
       ['copies', (flow, input) => quoteAndCharge(flow, { ...input })],
+      ['clones', (flow, input) => quoteAndCharge(flow, structuredClone(input))],
     ])('blocks code that %s the field before that work, until the field is optional', async (_, run) => {
       const test = await started(order(run, { input: Priced }), { cents: 100 });
       await test.restart(order(run, { input: WithFee }));
       await test.signal('order', 'A', 'approved');
-      await expect(test.result('order', 'A')).rejects.toThrow(/"fee" has a new default.*make the field optional/);
+      await expect(test.result('order', 'A')).rejects.toThrow(/"fee" is new to this run.*make the field optional/);
 
       await test.restart(order(run, { input: Priced.extend({ fee: z.number().optional() }) }));
       expect(await test.result('order', 'A')).toEqual({ quoted: 100, charged: 100 });
@@ -77,7 +78,73 @@ describe('an added input field', () => {
 
     it('fails the rehearsal of code that would be blocked', async () => {
       const after = order(quoteAndCharge, { input: WithFee });
-      expect(await rehearsed(quoting, after, { cents: 100 })).toMatchObject(fails(/"fee" has a new default/));
+      expect(await rehearsed(quoting, after, { cents: 100 })).toMatchObject(fails(/"fee" is new to this run/));
+    });
+
+    it('names a remedy for a field that the caller had already sent', async () => {
+      const test = await started(quoting, { cents: 100, fee: 5 });
+      const input = Priced.extend({ fee: z.number().optional() });
+      await test.restart(order(quoteAndCharge, { input }));
+      await test.signal('order', 'A', 'approved');
+      await expect(test.result('order', 'A')).rejects.toThrow(/"fee" is new to this run.*behind flow.patched/);
+
+      const patched: Run = (flow, all) => quoteAndCharge(flow, flow.patched('fee') ? all : { cents: all['cents'] });
+      await test.restart(order(patched, { input, patches: { current: ['fee'] } }));
+      expect(await test.result('order', 'A')).toEqual({ quoted: 100, charged: 100 });
+    });
+
+    it('has its default in the items of a map', async () => {
+      const packing = (line: z.ZodType) =>
+        order(
+          async (flow, input) => {
+            const lines = input['lines'] as Order[];
+            await flow.map('pack', lines, ({ cents }) => cents);
+            await flow.signal('approved');
+            return flow.map('charge', lines, ({ fee }) => fee);
+          },
+          { input: z.object({ lines: z.array(line) }) },
+        );
+      const input = { lines: [{ cents: 100 }, { cents: 200 }] };
+      expect(await resultAfterDeploy(packing(Priced), packing(WithFee), input)).toEqual([5, 5]);
+    });
+
+    describe('that a retry keeps', () => {
+      async function retried(readsBefore: 'reserve' | 'quote' | 'charge') {
+        const release = (input: z.ZodType, isFixed: boolean) =>
+          order(
+            async (flow, all) => {
+              let total = 0;
+              const results = [];
+              for (const name of ['reserve', 'quote', 'charge']) {
+                if (name === readsBefore) total = Number(all['cents']) + Number(all['fee'] ?? 0);
+                const cents = total;
+                results.push(await flow.step(name, () => (name === 'charge' && !isFixed ? poison('declined') : cents)));
+              }
+              return results;
+            },
+            { input },
+          );
+        const test = await started(release(Priced, false), { cents: 100 });
+        await test.restart(release(WithFee, true));
+        await test.retry('order', 'A');
+        return { test, optional: release(Priced.extend({ fee: z.number().optional() }), true) };
+      }
+
+      it.each([
+        ['reserve', [100, 100, 100]],
+        ['quote', [0, 100, 100]],
+      ] as const)('blocks code that reads the field before the step %s', async (readsBefore, results) => {
+        const { test, optional } = await retried(readsBefore);
+        await expect(test.result('order', 'A')).rejects.toThrow('"fee" is new to this run');
+
+        await test.restart(optional);
+        expect(await test.result('order', 'A')).toEqual(results);
+      });
+
+      it('has its default in code that reads it before the failed step', async () => {
+        const { test } = await retried('charge');
+        expect(await test.result('order', 'A')).toEqual([0, 0, 105]);
+      });
     });
 
     it('has its default in code that reads it after that work', async () => {
