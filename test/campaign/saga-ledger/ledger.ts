@@ -23,6 +23,8 @@ export interface Violation {
   /** A `'leak'` is an effect that release 1.9.0 can lose track of. No release may cause a `'fault'`. */
   readonly kind: 'leak' | 'fault';
   readonly text: string;
+  /** Set if the violation is a leaked payment. */
+  readonly paymentKey?: string;
 }
 
 export const BY_HAND = 'by hand';

@@ -1,7 +1,9 @@
 // The orders in which workers change their release, and what a story may get wrong in each.
+import type { WorkflowHistory } from 'pulsework/workflow';
 import { COMMIT_BY_VERSION } from '../../compat/stored-data.js';
 import { releasedPackage } from '../../support/workflow/released-package.js';
 import { current, type Release } from '../../support/workflow/two-releases.js';
+import { effectsLeftBy } from './audit.js';
 import type { Violation } from './ledger.js';
 import { play, type Outcome, type Rollout } from './play.js';
 import type { Story } from './story.js';
@@ -36,7 +38,10 @@ export interface JudgedOutcome extends Outcome {
   readonly excusedLeaks: readonly Violation[];
 }
 
-/** Beside release 1.9.0, an order may leak only if it also leaks when that release plays the story alone. */
+/**
+ * Beside release 1.9.0, an order may leak only if it also leaks when that release plays the story alone. An order that
+ * gets further than it would alone may also leak the payments of a child that a worker of 1.9.0 has completed.
+ */
 export async function playThrough(story: Story, name: RolloutName): Promise<JudgedOutcome> {
   const outcome = await play(story, await rolloutOf(name));
   const leaks = outcome.violations.filter(({ kind }) => kind === 'leak');
@@ -44,6 +49,17 @@ export async function playThrough(story: Story, name: RolloutName): Promise<Judg
 
   const alone = await play(story, await rolloutOf('old'));
   const leakingOrders = new Set(alone.violations.filter(({ kind }) => kind === 'leak').map(({ orderId }) => orderId));
-  const excusedLeaks = leaks.filter(({ orderId }) => leakingOrders.has(orderId));
+  const unreported = new Set(
+    outcome.histories.filter(isChildOfOldWorker).flatMap(({ record }) => effectsLeftBy(record)),
+  );
+  const excusedLeaks = leaks.filter(
+    ({ orderId, paymentKey = '' }) => leakingOrders.has(orderId) || unreported.has(paymentKey),
+  );
   return { ...outcome, violations: outcome.violations.filter((each) => !excusedLeaks.includes(each)), excusedLeaks };
+}
+
+/** Release 1.9.0 does not record that a completed child has compensations. The `current` rollout checks that this one does. */
+function isChildOfOldWorker({ record, journal }: WorkflowHistory): boolean {
+  const end = journal.findLast((entry) => entry.kind === 'ended');
+  return record.parent !== undefined && end?.status === 'completed' && end.leftWork === undefined;
 }
