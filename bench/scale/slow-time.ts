@@ -3,8 +3,8 @@ import pg from 'pg';
 import type { Clock } from '../../src/index.js';
 
 const MAX_NODE_DELAY_MS = 2 ** 31 - 1;
-/** Matches where `SET` or `set_config` assigns one. */
-const SERVER_TIMEOUTS = /\b(?:lock|idle_session|idle_in_transaction_session)_timeout(?= = |', )/g;
+/** Matches where `SET` or `set_config` assigns one, but not the custom variable that saves its value. */
+const SERVER_TIMEOUTS = /(?<![\w.])(?:lock|idle_session|idle_in_transaction_session)_timeout(?= = |', )/g;
 
 export function slowClock(slowdown: number): Clock {
   const startMs = Date.now();
