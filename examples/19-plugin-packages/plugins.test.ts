@@ -229,7 +229,9 @@ it.each(['handler', 'source'] as const)('a redrive via "%s" restores the payload
   const handlers = [defineHandler({ ...scanning, handle }), record];
   const transport = embedded();
   const { runtime } = await startApplication({ handlers, plugins: allPlugins() }, transport);
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await withTenant('acme', () => runtime.publisher(scans).publish(LARGE));
   await expect.poll(() => reports).toEqual([{ message: 'bug', handler: 'scan', cause: 'poison', tenant: 'acme' }]);
   isFixed = true;

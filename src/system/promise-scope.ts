@@ -167,6 +167,7 @@ export class SystemPromiseScope implements PromiseScope {
   #attachNode(promise: Promise<unknown>): TrackedNode {
     const node = new TrackedNode(this);
     // The combinator of a promise library may return a promise that already has a node.
+    // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the constructor adds its fields to the promise
     if (TrackedPromise.nodeOf(promise) === undefined) void new TrackedPromise(promise, node);
     return node;
   }

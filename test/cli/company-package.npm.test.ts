@@ -69,7 +69,10 @@ it('the guard and the injected tenant work under `pulsework run`, in a redrive a
   };
   const worker = spawn(process.execPath, [INSTALLED_PROGRAM!, 'run', '--no-health', ...target], { cwd: service, env });
   const closed = once(worker, 'close');
-  onTestFinished(async () => void (worker.kill('SIGKILL'), await closed));
+  onTestFinished(async () => {
+    worker.kill('SIGKILL');
+    await closed;
+  });
   let output = '';
   for (const stream of [worker.stdout, worker.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
   await expect.poll(() => output.match(/handler started/g)).toHaveLength(GUARDED.length);

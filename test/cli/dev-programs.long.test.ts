@@ -29,7 +29,10 @@ async function startDev(cwd: string, ...args: string[]) {
   const child = spawn(process.execPath, command, { cwd, env: {}, detached: true });
   // The pipes close only when the programs have ended too.
   const closed = once(child, 'close');
-  onTestFinished(async () => void (child.kill('SIGKILL'), await closed));
+  onTestFinished(async () => {
+    child.kill('SIGKILL');
+    await closed;
+  });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
   return { child, closed, output: () => output };

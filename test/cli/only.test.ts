@@ -90,7 +90,9 @@ it('the dashboard of an API process shows everything, and keeps a dead letter wh
   const plugin = dashboard({ port: 0 });
   const worker = await startApplication({ handlers, logger }, embedded({ broker }));
   const api = await startApplication({ ...configWith([]), logger, plugins: [plugin] }, embedded({ broker }));
-  onTestFinished(async () => void (await Promise.all([api.runtime.close(), worker.runtime.close()])));
+  onTestFinished(async () => {
+    await Promise.all([api.runtime.close(), worker.runtime.close()]);
+  });
   await api.runtime.publisher(topic('orders')).publish('A-1');
   const view = new LetterDashboard(plugin, api.runtime);
   const { id } = await view.find('declined');

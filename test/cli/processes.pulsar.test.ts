@@ -73,7 +73,9 @@ test('processes divide the routes, a broadcast and a workflow, and the tools cov
   };
   const start = async (process: string, only: string[]) => {
     const application = await startApplication(configOf(process, only), connect());
-    onTestFinished(async () => void (await application.runtime.close()));
+    onTestFinished(async () => {
+      await application.runtime.close();
+    });
     return application;
   };
   const env = { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: address.adminUrl };

@@ -42,7 +42,10 @@ async function createProject(runs: readonly string[]) {
       child[name].on('data', (chunk: Buffer) => (output[name] += String(chunk)));
     }
     const done = once(child, 'close').then(([code]: unknown[]) => ({ code, ...output }));
-    onTestFinished(async () => void (child.kill(), await done));
+    onTestFinished(async () => {
+      child.kill();
+      await done;
+    });
     return { output, done };
   };
   const broker = await startDevBroker();

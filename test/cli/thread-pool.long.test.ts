@@ -58,7 +58,9 @@ function startNode(cwd: string, args: readonly string[], env: Record<string, str
   const child = spawn(process.execPath, args, { cwd, env });
   const exitCode = once(child, 'close').then(([code]) => code as number | null);
   const stop = () => (child.kill('SIGTERM'), exitCode);
-  onTestFinished(async () => void (await stop()));
+  onTestFinished(async () => {
+    await stop();
+  });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
   return { exitCode, stop, output: () => output };

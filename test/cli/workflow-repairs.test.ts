@@ -44,7 +44,9 @@ async function open(plans: Plans, childPlans: Plans = {}, more: WorkflowsOptions
   ];
   const workflows = await Workflows.start({ runtime, store, definitions });
   const broker = await startDevBroker();
-  onTestFinished(async () => void (await Promise.all([runtime.close(), broker.close()])));
+  onTestFinished(async () => {
+    await Promise.all([runtime.close(), broker.close()]);
+  });
   for (const id of Object.keys(plans)) {
     await workflows.start('order', { id, input: null, ...(id === 'timed-out' && { timeoutMs: 500 }) });
   }

@@ -244,7 +244,9 @@ it('a standalone dashboard redrives dead letters without closing the workflow st
   const config = { handlers: [world.handler()], workflows: { store, definitions: [checkout] }, plugins };
   const plugin = new DashboardPlugin({ port: 0 }, { config, announce: () => undefined });
   const runtime = await Runtime.start({ transport: world.transport(), handlers: [], plugins: [plugin] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await WorkflowClient.connect({ runtime, store, contracts: [checkout] });
   const close = vi.spyOn(store, 'close');
   const queue = 'carts-pulsework-workflow-checkout-DLQ';

@@ -66,7 +66,9 @@ it('the second click of a double click on Start does not confirm the count that 
   await publish('k1');
   await expectState('k1', 'audit', 'acknowledged');
   const posts: string[] = [];
-  page.on('request', (request) => void (request.method() === 'POST' && posts.push(new URL(request.url()).pathname)));
+  page.on('request', (request) => {
+    if (request.method() === 'POST') posts.push(new URL(request.url()).pathname);
+  });
   await fillInReplay(page, 'audit');
   await click('Start');
 

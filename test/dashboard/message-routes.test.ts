@@ -281,7 +281,15 @@ it.each<[string, Plugin[]]>([
 
 it("the publish form runs the worker's own plugins, without starting them again", async () => {
   let starts = 0;
-  const { board } = await billing([{ name: 'tenant', onStart: () => void starts++, onCreate: () => ({}) }]);
+  const { board } = await billing([
+    {
+      name: 'tenant',
+      onStart: () => {
+        starts++;
+      },
+      onCreate: () => ({}),
+    },
+  ]);
 
   const { status } = await callApi(board, 'messages/publish', {
     topic: 'persistent://public/default/orders',

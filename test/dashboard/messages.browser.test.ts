@@ -32,7 +32,9 @@ it('an operator publishes, opens, retries and replays a message, and pauses work
     },
     embedded(),
   );
-  context.onTestFinished(async () => void (await runtime.close()));
+  context.onTestFinished(async () => {
+    await runtime.close();
+  });
   const page = await browser.open(context, plugin, '/messages');
   const dialog = page.getByRole('dialog');
   const click = (name: string) => page.getByRole('button', { name, exact: true }).last().click();

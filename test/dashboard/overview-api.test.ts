@@ -273,7 +273,9 @@ it('a standalone dashboard shows "No progress" for an unconsumed backlog, but no
 });
 
 it('the admin API reader suggests the missing permission on HTTP 403, and aborts an unanswered request on close', async () => {
-  const server = createServer(({ url }, response) => void (url?.includes('denied') && response.writeHead(403).end()));
+  const server = createServer(({ url }, response) => {
+    if (url?.includes('denied')) response.writeHead(403).end();
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const transport = wire({
     serviceUrl: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,

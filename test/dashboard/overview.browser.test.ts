@@ -34,7 +34,9 @@ const blocking = { type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key
 async function start(handlers: HandlerDefinition[], readOnly = false) {
   const plugin = dashboard({ port: 0, readOnly });
   const runtime = await Runtime.start({ transport: embedded(), handlers, plugins: [plugin], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return { plugin, runtime, orders: runtime.publisher(topic('orders')) };
 }
 
@@ -326,7 +328,9 @@ it('the overview shows the backlog on the development broker, and reports a brok
   });
   const transport = wire({ serviceUrl: server.serviceUrl });
   const runtime = await Runtime.start({ transport, handlers: [handler], plugins: [plugin], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   for (const n of [0, 1, 2]) await runtime.publisher(topic('orders')).publish(n);
   const page = await browser.open(context, plugin, '/');
   await page.getByText('backlog 2').waitFor();

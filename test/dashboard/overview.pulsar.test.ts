@@ -40,7 +40,9 @@ async function application({ admin, serviceUrl }: SharedPulsar) {
     const plugin = dashboard({ port: 0 });
     const transport = wire({ serviceUrl, adminUrl });
     const runtime = await Runtime.start({ transport, namespace, handlers, plugins: [plugin], logger });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return { plugin, runtime, orders: runtime.publisher(topic('orders')) };
   };
   const command = async (PULSAR_ADMIN_URL: string): Promise<DashboardAddress> => {

@@ -26,7 +26,9 @@ it('an operator sees whose code a replay runs, and corrects the workflows behind
     { handlers: [pricing], plugins: [plugin], workflows, logger: consoleLogger({ level: 'silent' }) },
     embedded(),
   );
-  context.onTestFinished(async () => void (await runtime.close()));
+  context.onTestFinished(async () => {
+    await runtime.close();
+  });
   bugs.mispricedIds = new Set(['wrong', 'open']);
   for (const id of ['wrong', 'open', 'right']) {
     await runtime.publisher(sessions).publish({ id, customer: '1', cents: 100 });

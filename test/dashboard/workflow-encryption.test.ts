@@ -28,7 +28,9 @@ test('the CLI and the dashboard encode and decode workflow payloads with the con
   const workflowCodec = testCodec();
   const logger = consoleLogger({ level: 'silent' });
   const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [], logger, workflowCodec });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const workflows = { store, definitions: [order] };
   const worker = await Workflows.start({ runtime, ...workflows });
   const setup = { env: { PULSAR_URL: serviceUrl }, config: { workflows, workflowCodec } };
@@ -53,7 +55,10 @@ test('the CLI and the dashboard encode and decode workflow payloads with the con
     .toContain('SECRET-letter');
 
   const cli = startCli(['dashboard', '--port', '0'], setup);
-  onTestFinished(async () => void (cli.signal(), await cli.done));
+  onTestFinished(async () => {
+    cli.signal();
+    await cli.done;
+  });
   await expect.poll(() => cli.output.stdout).toContain('Dashboard at');
   const board = { signInUrl: /Dashboard at (\S+)/.exec(cli.output.stdout)?.[1] };
   await expect

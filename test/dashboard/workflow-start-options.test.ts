@@ -22,7 +22,9 @@ test('the CLI delays and replaces a workflow, and the dashboard shows the delay'
   onTestFinished(() => broker.close());
   const { serviceUrl } = broker;
   const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const workflows = { store: storeWith(memoryWorkflowStore(), { name: 'shared' }), definitions: [job] };
   const worker = await Workflows.start({ runtime, ...workflows });
   const setup = { env: { PULSAR_URL: serviceUrl }, config: { workflows } };
@@ -36,7 +38,10 @@ test('the CLI delays and replaces a workflow, and the dashboard shows the delay'
     expect((await run(line)).stdout).toContain(`waits for its start at ${time}`);
   }
   const cli = startCli(['dashboard', '--port', '0'], setup);
-  onTestFinished(async () => void (cli.signal(), await cli.done));
+  onTestFinished(async () => {
+    cli.signal();
+    await cli.done;
+  });
   await expect.poll(() => cli.output.stdout).toContain('Dashboard at');
   const board = { signInUrl: /Dashboard at (\S+)/.exec(cli.output.stdout)?.[1] };
   await expect

@@ -56,7 +56,9 @@ it.for([
       handlers: [],
       logger: consoleLogger({ level: 'silent' }),
     });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [agent] });
     const server = await serve(workflows);
     onTestFinished(() => server.close().closeAllConnections());

@@ -69,7 +69,9 @@ export async function openShop(pulsar: SharedPulsar, connectionString: string, l
   const store = postgresWorkflowStore({ pool, schema });
   const workflows = await WorkflowClient.connect({ runtime, store, contracts: [order] });
   const api = await listen(workflowRoutes(workflows, order));
-  onTestFinished(async () => void (await api.close()));
+  onTestFinished(async () => {
+    await api.close();
+  });
   const bank = await startBank();
 
   const cwd = writePythonSamples();
@@ -87,7 +89,10 @@ export async function openShop(pulsar: SharedPulsar, connectionString: string, l
     let errors = '';
     child.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text));
     const exited = once(child, 'exit');
-    const kill = async (): Promise<void> => void (child.kill('SIGKILL'), await exited);
+    const kill = async (): Promise<void> => {
+      child.kill('SIGKILL');
+      await exited;
+    };
     onTestFinished(async ({ task }) => {
       if (task.result?.state === 'fail') console.error(`${command} wrote:\n${errors}`);
       await kill();

@@ -74,9 +74,9 @@ describe('the failed child of a refunded order', () => {
 });
 
 it('a detached child is a root', async () => {
-  const { ledger, retryAll } = await withOrder(
-    async (flow) => void (await flow.startChild('parcel', 'ship', { id: 'p' })),
-  );
+  const { ledger, retryAll } = await withOrder(async (flow) => {
+    await flow.startChild('parcel', 'ship', { id: 'p' });
+  });
 
   expect(await retryAll({ name: 'parcel' })).toMatchObject({ workflows: [{ id: 'p' }] });
   expect(ledger).toEqual(['charge', 'ship']);

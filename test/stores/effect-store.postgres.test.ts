@@ -15,8 +15,9 @@ async function placeIn({ pool, schema }: Pick<PostgresPlace, 'pool' | 'schema'>)
   await pool.query(`CREATE TABLE ${schema}.line (line text PRIMARY KEY)`);
   return {
     store,
-    write: async (tx, line) =>
-      void (await (tx as PostgresQuerier).query(`INSERT INTO ${schema}.line VALUES ($1)`, [line])),
+    write: async (tx, line) => {
+      await (tx as PostgresQuerier).query(`INSERT INTO ${schema}.line VALUES ($1)`, [line]);
+    },
     read: async () => {
       const { rows } = await pool.query<{ line: string }>(`SELECT line FROM ${schema}.line`);
       return rows.map(({ line }) => line);

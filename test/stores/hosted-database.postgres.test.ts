@@ -75,7 +75,9 @@ test("serializable effects handlers do not conflict over Pulsework's rows", asyn
   });
   const logger = consoleLogger({ level: 'silent' });
   const runtime = await Runtime.start({ transport: embedded(), handlers: [handler], outbox, logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await Promise.all(Array.from({ length: 150 }, (_, n) => runtime.publisher(orders).publish(n)));
 
   await eventually(() => runtime.outboxHealth()?.relayed).toBe(150);

@@ -119,7 +119,9 @@ class Shop {
       outbox,
       logger,
     });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     const store = postgresWorkflowStore({ pool });
     return {
       runtime,

@@ -215,7 +215,9 @@ test('a shutdown publishes the message of a silent transaction that committed si
     outbox: new AsyncOutbox(outbox.store, clock),
     handlers: [],
   });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const readRows = async () => (await postgres.pool.query<object>(`SELECT FROM ${postgres.schema}.outbox`)).rows;
   await expect.poll(() => clock.advanceBy(0).then(readRows)).toEqual([]);
   expect(await open.commit()).toBe(false);

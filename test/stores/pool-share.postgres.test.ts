@@ -78,7 +78,13 @@ test('handlers that wait for steps, which query the pool, all finish', async ({ 
   const shop = await openShop(postgres, { max: 4 });
   const inbox = effects(orders, { store: shop.store, ttlMs: days(1) });
   const pay = define('pay', (flow) =>
-    flow.step('debit', async () => void (await shop.pool.query('SELECT')), { effects: shop.store }),
+    flow.step(
+      'debit',
+      async () => {
+        await shop.pool.query('SELECT');
+      },
+      { effects: shop.store },
+    ),
   );
   const handler = defineHandler({
     name: 'ask',

@@ -34,7 +34,9 @@ async function start(options: Partial<RuntimeOptions>) {
   const lines: string[] = [];
   const logger = consoleLogger({ level: 'warn', write: (line) => void lines.push(line) });
   const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger, ...options });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return { runtime, lines };
 }
 
@@ -247,7 +249,11 @@ describe('behind PgBouncer', () => {
       onTestFinished(() => store.close());
       await startAndAcquireLease(store);
       let polls = 0;
-      onTestFinished(store.changes.watch(WORKFLOW_KEY, 0, () => void polls++));
+      onTestFinished(
+        store.changes.watch(WORKFLOW_KEY, 0, () => {
+          polls++;
+        }),
+      );
       await expect.poll(() => polls, PATIENT).toBeGreaterThan(10);
       const queries = Promise.all([1, 2, 3].map(() => pool.query('SELECT pg_sleep(0.2)')));
 

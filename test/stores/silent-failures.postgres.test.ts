@@ -222,7 +222,9 @@ describe('a worker whose PostgreSQL connection goes silent without closing', () 
       handlers: [charge],
       logger: consoleLogger({ level: 'silent' }),
     });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     await runtime.publisher(source).publish(1);
 
     const reason = expect.stringContaining('another transaction that holds its idempotency key') as string;

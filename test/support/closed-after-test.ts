@@ -4,6 +4,8 @@ import { onTestFinished } from 'vitest';
 
 /** Returns its argument. */
 export function closedAfterTest<T extends { close(): unknown }>(opened: T): T {
-  onTestFinished(async () => void (await opened.close()));
+  onTestFinished(async () => {
+    await opened.close();
+  });
   return opened;
 }

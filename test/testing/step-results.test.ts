@@ -105,7 +105,7 @@ describe('a changed result', () => {
   });
 
   const failing = (flow: ExtendedFlow) => Promise.reject(flow.failure('stop'));
-  const undo = (result: { n: number }) => void result.n;
+  const undo = (result: { n: number }) => result.n;
   test.each<[string, (n: number) => Code]>([
     ['step load #2', (n) => async (flow) => (await flow.step('load', () => 1)) + (await flow.step('load', () => n))],
     ['map load [1]', (n) => async (flow) => (await flow.map('load', [1, 2], (item) => Math.min(item, n)))[1]],
@@ -162,12 +162,14 @@ describe('a field that vanishes', () => {
   const compensate = () => {};
   const charging =
     (result: unknown, options: object = { compensate }): Code =>
-    async (flow) =>
-      void (await flow.step('charge', () => result, options));
+    async (flow) => {
+      await flow.step('charge', () => result, options);
+    };
   const mapping =
     (result: unknown): Code =>
-    async (flow) =>
-      void (await flow.map('charge', ['a'], () => result, { compensate }));
+    async (flow) => {
+      await flow.map('charge', ['a'], () => result, { compensate });
+    };
 
   async function warningsOf(code: Code) {
     const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();

@@ -33,7 +33,9 @@ const pathOf = (name: string): string => `/${name.replace('://', '/')}`;
 
 async function publisher(transport: Transport, name: string, producer?: ProducerOptions) {
   const runtime = await Runtime.start({ transport, handlers: [], logger: SILENT });
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
   return runtime.publisher(topic(name, { codec: textCodec, producer }));
 }
 
@@ -51,7 +53,9 @@ async function worker(transport: Transport, name: string, options: HandlerOption
     },
   });
   const runtime = await Runtime.start({ transport, handlers: [handler], logger: SILENT });
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
   return seen;
 }
 

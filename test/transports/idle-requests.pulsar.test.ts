@@ -102,7 +102,9 @@ async function measure(pulsar: SharedPulsar, kind: Kind, connect: Connect, { han
       }),
     ),
   });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const producer = wire({ serviceUrl: pulsar.serviceUrl });
   for (let partition = 0; kind.isDelayed === true && partition < PARTITIONS; partition++) {
     const publisher = await producer.publisher(`${jobs}-partition-${partition}`);

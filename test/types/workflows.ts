@@ -88,7 +88,7 @@ await flow.step('charge', { topic: charges, input: { id: 1, amount: 5 } });
 // @ts-expect-error -- without a schema nothing is known of the result
 const unknown: string = await flow.step('charge', { topic: 'charges', input: 5 });
 // @ts-expect-error -- the result has no such field
-await flow.step('charge', { topic: 'c', input: 5, result: Charged }, { compensate: (done) => void done.amount });
+await flow.step('charge', { topic: 'c', input: 5, result: Charged }, { compensate: (done) => String(done.amount) });
 
 export const used = { ofClass, signalled, limited, all, child, remote, unknown };
 

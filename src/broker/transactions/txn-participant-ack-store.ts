@@ -113,7 +113,10 @@ export class TxnParticipantAckStore implements PendingAckStore {
     this.#openTransactions.add(transaction);
     await this.#openTransactions.checkOpen(transaction);
     const known = this.#opPathByTransaction.get(transaction);
-    if (known !== undefined) return void (await known);
+    if (known !== undefined) {
+      await known;
+      return;
+    }
     const { topic: segment, subscription } = this.#owner;
     const op = { kind: 'ACK', segment, subscription, ledgerId: 0, entryId: 0, cumulative: null, batch: null } as const;
     const path = this.#metadataStore.appendOp(transaction, op);

@@ -91,8 +91,10 @@ async function runControlCommand(
   const request = await actionFor(row);
   const options = {
     timeoutMs: flags.timeout,
-    // Reading the signal keeps the first Ctrl-C from ending the process.
-    onReplaceBacklog: (): void => void cli.interruptSignal,
+    onReplaceBacklog: (): void => {
+      // oxlint-disable-next-line no-unused-expressions -- reading the signal keeps the first Ctrl-C from ending the process
+      cli.interruptSignal;
+    },
   };
   const result = await known.send(row, request, options);
   const { confirmed, unconfirmed, unblocked } = result;

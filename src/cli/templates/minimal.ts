@@ -57,8 +57,8 @@ test('charges an order and dead-letters an unknown currency', async (t) => {
 
 export const MINIMAL_TEMPLATE: Template = {
   scripts: { dev: 'pulsework dev', start: 'pulsework run', test: 'node run-tests.mjs', check: 'tsc' },
-  dependencies: { tsx: '4.23.15', zod: '4.6.7' },
-  devDependencies: { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.0.2' },
+  dependencies: { tsx: '4.23.18', zod: '4.7.4' },
+  devDependencies: { '@types/node': '20.19.43', libsql: '0.5.29', typescript: '7.1.2' },
   sourceFiles: SOURCE_TEXT_BY_PATH,
   settingsFiles: {
     '.gitignore': 'node_modules\n.env\n.pulsework\n',

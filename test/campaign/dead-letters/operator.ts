@@ -30,7 +30,12 @@ async function readBare(count: number): Promise<void> {
 
 async function redriveUntilKilled(options: RedriveOptions): Promise<void> {
   const letters = new DeadLetters({ transport, handlers, logger: consoleLogger({ level: 'silent' }) });
-  await letters.redrive({ ...options, onProgress: ({ completed }) => void (completed > 0 && writeSync(1, '.')) });
+  await letters.redrive({
+    ...options,
+    onProgress: ({ completed }) => {
+      if (completed > 0) writeSync(1, '.');
+    },
+  });
 }
 
 async function command(): Promise<unknown[]> {

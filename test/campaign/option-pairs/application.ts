@@ -251,7 +251,9 @@ function shipping({ style, row }: Application, services: Services) {
   async function run(flow: Workflows.ExtendedFlow, { text }: Text, [runtime]: Services): Promise<string> {
     flow.query('stage', () => 'started');
     if (has(row, 'workflow.updates')) flow.onUpdate('address', (address) => address);
-    const undo = async () => void (await runtime.publisher(receipts).publish(note(`undone ${flow.id}`)));
+    const undo = async () => {
+      await runtime.publisher(receipts).publish(note(`undone ${flow.id}`));
+    };
     const attempt = await flow.step(
       'label',
       (step) => {

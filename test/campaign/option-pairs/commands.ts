@@ -79,17 +79,9 @@ async function deploy(application: Application, launch: Launch, hooks: Deploymen
     hooks,
     until,
     connect: () => wire({ serviceUrl: server.serviceUrl, encryptionKeys: { billing: PRIVATE_KEY } }),
-    publish: async (texts) =>
-      void (await json(
-        'publish',
-        'orders',
-        '--key-field',
-        'text',
-        '--property',
-        'kind=order',
-        '--data',
-        ndjson(texts),
-      )),
+    publish: async (texts) => {
+      await json('publish', 'orders', '--key-field', 'text', '--property', 'kind=order', '--data', ndjson(texts));
+    },
     deadLetters: (queue) => json<Letter>('dead-letters', 'list', ...flags(queue)),
     async redrive(queue) {
       const results = await json<{ completed: number }>('dead-letters', 'redrive', '--yes', ...flags(queue));

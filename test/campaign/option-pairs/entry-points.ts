@@ -158,7 +158,9 @@ export const throughStartApplication: EntryPoint = async (application) => {
   return {
     ...deployment,
     hooks: () => surroundings.hooks,
-    stop: async () => void (await deployment.finished(runtime.drain())),
+    stop: async () => {
+      await deployment.finished(runtime.drain());
+    },
   };
 };
 

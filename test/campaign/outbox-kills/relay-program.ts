@@ -43,7 +43,9 @@ class ParentTransport implements Transport {
         const { id } = await this.#ask({ call: 'publish', producer, message, sequenceId });
         return id as MessageId;
       },
-      close: async () => void (await this.#ask({ call: 'close', producer })),
+      close: async () => {
+        await this.#ask({ call: 'close', producer });
+      },
     };
   }
 

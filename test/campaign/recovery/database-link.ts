@@ -126,7 +126,9 @@ export class DatabaseLink extends Duplex {
     this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.elapsedMs() + delayMs(this.#hasCommitted));
     this.#answer = [];
     this.#hasCommitted = false;
-    clock.setTimer(this.#lastArrivalMs - clock.elapsedMs(), () => void (this.destroyed || this.push(answer)));
+    clock.setTimer(this.#lastArrivalMs - clock.elapsedMs(), () => {
+      if (!this.destroyed) this.push(answer);
+    });
   }
 }
 

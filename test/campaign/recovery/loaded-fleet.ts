@@ -165,7 +165,9 @@ export class LoadedFleet implements Caller {
     const clock = new CrashableClock(this.#clock);
     const transport = this.#connectToBroker(clock);
     const disk = this.#processes[index]?.disk ?? new build.AttemptMemory();
-    const warn = (message: string): void => void (clock.hasCrashed || this.warnings.add(message));
+    const warn = (message: string): void => {
+      if (!clock.hasCrashed) this.warnings.add(message);
+    };
     const config = {
       ...setUp.config(this.#createHost(clock, disk)),
       only: index < workers ? undefined : [],

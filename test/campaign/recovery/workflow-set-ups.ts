@@ -68,7 +68,9 @@ export const WORKFLOW_SET_UPS: Readonly<Record<string, SetUp>> = {
       const parcel = defineWorkflow({ ...CONTRACT, name: 'parcel', run: steps(host, ['pack', 'ship']) });
       const order = defineWorkflow({
         ...CONTRACT,
-        run: async (flow) => void (await flow.all([flow.child(parcel, 1), flow.child(parcel, 2)])),
+        run: async (flow) => {
+          await flow.all([flow.child(parcel, 1), flow.child(parcel, 2)]);
+        },
       });
       return [order, parcel];
     }),

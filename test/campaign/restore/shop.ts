@@ -100,9 +100,15 @@ export function openShop({ namespace, databaseUrl, bankUrl, providerUrl }: ShopS
         { compensate: (paymentId) => provider.refund(paymentId), onExhausted: 'hold', onCancel: 'rerun' },
       );
       if (isBackOrder(orderId)) await flow.signal('in stock');
-      await flow.step('book', async ({ tx }) => void (await tx.query('INSERT INTO counted VALUES ($1)', [orderId])), {
-        effects: store,
-      });
+      await flow.step(
+        'book',
+        async ({ tx }) => {
+          await tx.query('INSERT INTO counted VALUES ($1)', [orderId]);
+        },
+        {
+          effects: store,
+        },
+      );
       await flow.sleep('cooling off', seconds(1));
       await flow.child(pack, orderId);
       // Without a timeout, a reply that is suppressed leaves the workflow unfinished.

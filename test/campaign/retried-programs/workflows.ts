@@ -55,7 +55,7 @@ export function definitionsOf(program: Program, provider: Provider, isFixed: boo
     input: z.null(),
     updates: { amend: { input: z.null(), result: z.number() } },
     async run(flow): Promise<OrderResult> {
-      const interpreter = new Interpreter(flow as ExtendedFlow, provider, isFixed);
+      const interpreter = new Interpreter(flow, provider, isFixed);
       let updateCount = 0;
       flow.onUpdate('amend', async () => {
         await interpreter.step({ kind: 'work', name: 'amendment', ms: 300, isRemote: false }, []);

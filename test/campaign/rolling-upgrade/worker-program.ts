@@ -25,8 +25,9 @@ const INSERT = `INSERT INTO ${name}_effects (id, step, key) VALUES ($1, $2, $3)`
 const pool = new pg.Pool({ connectionString: postgresUrl, max: 6 });
 const database = { pool, schema: name };
 const tell = (line: string) => void process.stdout.write(`${line}\n`);
-const record = async (id: number, step: string, key = '', client: postgres.PostgresQuerier = pool) =>
-  void (await client.query(INSERT, [id, step, key]));
+const record = async (id: number, step: string, key = '', client: postgres.PostgresQuerier = pool) => {
+  await client.query(INSERT, [id, step, key]);
+};
 const recordStep = (flow: workflow.ExtendedFlow, id: number, step: string, options?: workflow.StepOptions<unknown>) =>
   flow.step(step, ({ idempotencyKey }) => record(id, step, idempotencyKey), options);
 const topicOf = (source: string) => api.topic(source, { payload: z.number() });

@@ -147,7 +147,11 @@ async function play(
   await Promise.all(scripts.map(({ id, order }) => client.start('order', { id, input: order })));
   const calls = [repairs.retryAllRepeatedly(fleet, PAUSES_BEFORE_BULK_RETRIES_MS)];
   const at = (second: number, call: () => unknown): void =>
-    void calls.push(sleep(fleet.clock, seconds(second) + 500 * below(2)).then(async () => void (await call())));
+    void calls.push(
+      sleep(fleet.clock, seconds(second) + 500 * below(2)).then(async () => {
+        await call();
+      }),
+    );
   for (const script of scripts) {
     for (const [index, { second, action }] of script.actions.entries()) {
       at(second, () => act({ client, repairs }, script, action, index + 1));

@@ -11,10 +11,9 @@ const settings = JSON.parse(process.argv[2] ?? '{}') as WorkerSettings;
 const { name, changes } = settings;
 const tell = (line: string) => void process.stdout.write(`${line}\n`);
 const pool = new pg.Pool({ connectionString: settings.postgresUrl, max: 4 });
-const definitions = definitionsOf(
-  settings,
-  async (...effect) => void (await pool.query(`INSERT INTO ${name}_effects VALUES ($1, $2, $3)`, effect)),
-);
+const definitions = definitionsOf(settings, async (...effect) => {
+  await pool.query(`INSERT INTO ${name}_effects VALUES ($1, $2, $3)`, effect);
+});
 const ignore = () => undefined;
 const runtime = await Runtime.start({
   transport: wire({ serviceUrl: settings.pulsarUrl }),

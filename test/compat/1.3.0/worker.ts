@@ -77,7 +77,9 @@ const logger: Logger = {
   debug: ignore,
   info: ignore,
   error: ignore,
-  warn: (_, fields) => void (fields?.['recordedEventType'] && suppressedTypes.push(fields['recordedEventType'])),
+  warn: (_, fields) => {
+    if (fields?.['recordedEventType']) suppressedTypes.push(fields['recordedEventType']);
+  },
 };
 
 const accounts = topic<{ type: 'opened' | 'closed'; id: string }>('accounts');

@@ -27,7 +27,9 @@ async function blockedWorker(pulsar: SharedPulsar, policy: string, adminUrl?: st
   const { logger, problems } = problemLog();
   const transport = wire({ serviceUrl: pulsar.serviceUrl, adminUrl });
   const runtime = await Runtime.start({ transport, namespace, handlers: [handler], logger });
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
   for (let n = 0; n < MESSAGES; n++) await runtime.publisher(source).publish(n);
   return { runtime, problems, done, recover: () => (works = true) };
 }

@@ -49,7 +49,9 @@ async function handleBatch(store: IdempotencyStore, payloads: readonly string[],
   });
   const plugins = [{ name: 'count', onSettled: () => void (settledCount += 1) }];
   const runtime = await Runtime.start({ transport: embedded(), handlers: [handler], plugins });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await Promise.all(payloads.map((payload) => runtime.publisher(readings).publish(payload)));
   await expect.poll(() => settledCount).toBe(payloads.length);
   await runtime.drain();

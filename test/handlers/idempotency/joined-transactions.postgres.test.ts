@@ -16,7 +16,9 @@ describe.each(Object.entries(LIBRARY_TRANSACTIONS))('a transaction of %s', (_, i
     const shop = await openShop(postgres);
 
     const runtime = await shop.handle(['good', 'bad'], async (tx, { payload }) => {
-      await inTransaction(tx, async () => void (await shop.insert(tx, payload)));
+      await inTransaction(tx, async () => {
+        await shop.insert(tx, payload);
+      });
       return payload === 'good' ? success() : poison('no such customer');
     });
     await runtime.drain();
@@ -41,7 +43,9 @@ describe.each(Object.entries(LIBRARY_TRANSACTIONS))('a transaction of %s', (_, i
     const shop = await openShop(postgres);
     const { transaction, tx } = await shop.begin();
 
-    const swallow = async () => void (await tx.query('SELECT 1 / 0').catch(() => undefined));
+    const swallow = async () => {
+      await tx.query('SELECT 1 / 0').catch(() => undefined);
+    };
 
     await expect(inTransaction(tx, swallow)).rejects.toThrow();
     await transaction.rollback();

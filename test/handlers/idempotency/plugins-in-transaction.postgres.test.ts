@@ -71,10 +71,16 @@ test("an aroundStep that throws after next() rolls the step's writes back", asyn
     },
   });
   const pay = define('pay', (flow) =>
-    flow.step('debit', async ({ tx, attempt }) => void (await shop.insert(tx, `attempt ${attempt}`)), {
-      effects: shop.store,
-      redelivery,
-    }),
+    flow.step(
+      'debit',
+      async ({ tx, attempt }) => {
+        await shop.insert(tx, `attempt ${attempt}`);
+      },
+      {
+        effects: shop.store,
+        redelivery,
+      },
+    ),
   );
   const workflows = await Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [pay] });
 

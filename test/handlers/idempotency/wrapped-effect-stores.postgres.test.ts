@@ -35,7 +35,9 @@ async function handleOrder(store: Store, act: (tx: PostgresQuerier) => Promise<O
     handle: (delivery) => onOrder(inbox.transaction(delivery)),
   });
   const runtime = await Runtime.start({ transport: embedded(), handlers: [handler], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await runtime.publisher(orders).publish('A');
   await expect.poll(() => onOrder).toHaveBeenCalled();
   await runtime.drain();

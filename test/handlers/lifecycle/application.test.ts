@@ -200,7 +200,9 @@ describe('startApplication', () => {
     const reference = new RuntimeRef();
     const early = reference.get();
     const first = await startApplication({ references: [reference] }, embedded());
-    onTestFinished(async () => void (await first.runtime.close()));
+    onTestFinished(async () => {
+      await first.runtime.close();
+    });
     const second = await startApplication({ references: [reference] }, embedded());
 
     expect(await early).toBe(first.runtime);
@@ -334,7 +336,9 @@ describe('a dead letter redrive', () => {
     const broker = new EmbeddedBroker({ clock: systemClock });
     const { shop, config } = createShop();
     const { runtime } = await startApplication(config, embedded({ broker }));
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     const letters = new DeadLetters({ ...config, transport: closedAfterTest(embedded({ broker })) });
     shop.isBroken = true;
     await runtime.publisher(orders).publish('A-1');

@@ -200,7 +200,9 @@ it('steps and publish plugins run as the worker after each call of the workflow 
       },
     ],
   });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const workflows = await asWorker(() =>
     Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [ship] }),
   );
@@ -252,7 +254,9 @@ it.each(['close', 'drain'] as const)("a step's abort listener runs as the worker
 it("the worker's context is no open handle for a detector such as Jest's", async () => {
   const contexts: { hasRef?(): boolean }[] = [];
   const hook = createHook({
-    init: (_id, type, _trigger, resource) => void (type === 'PulseworkContext' && contexts.push(resource)),
+    init: (_id, type, _trigger, resource) => {
+      if (type === 'PulseworkContext') contexts.push(resource);
+    },
   }).enable();
   onTestFinished(() => void hook.disable());
   const world = new World();

@@ -23,7 +23,9 @@ test('an odd schema property does not block its key', async ({ pulsar }) => {
     },
   });
   const runtime = await Runtime.start({ transport, logger: consoleLogger({ level: 'silent' }), handlers: [handler] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const publisher = await transport.publisher(source.name, {});
   for (const schema of ODD_SCHEMAS) {
     const key = schema.slice(0, 80);

@@ -66,7 +66,9 @@ async function work(
     handle: ({ payload }) => outcome(seen.push(payload.length > 100 ? `${payload.length} bytes` : textOf({ payload }))),
   });
   const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [handler], logger });
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
   return { runtime, seen, problems };
 }
 

@@ -17,7 +17,9 @@ test.for([2, 10])('the relay works under a limit of %i producers, and leaves roo
   tx.commit();
   const transport = wire({ serviceUrl: pulsar.serviceUrl, adminUrl: pulsar.address.adminUrl });
   const runtime = await Runtime.start({ transport, handlers: [], outbox, logger: consoleLogger({ level: 'silent' }) });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
 
   await expect.poll(() => runtime.outboxHealth()?.relayed, { timeout: 100_000 }).toBe(100);
   const publishOther = (): Promise<boolean> =>

@@ -89,9 +89,9 @@ describe.each(Object.entries(SCHEMAS))('with a %s schema', (_, payload) => {
       const { outbox, countRows } = await openOutbox(postgres);
       const library = await open(postgres);
       try {
-        await library.transaction(
-          async (tx) => void (await Promise.all([outbox.add(tx, debit), outbox.add(tx, debit)])),
-        );
+        await library.transaction(async (tx) => {
+          await Promise.all([outbox.add(tx, debit), outbox.add(tx, debit)]);
+        });
         const leftOver: PostgresQuerier[] = [];
         const failing = library.transaction(async (tx) => {
           leftOver.push(tx);

@@ -230,7 +230,9 @@ describe.each<[ErrorCode, boolean]>([
   it("delays a workflow's publishes until the topic recovers, without failing the workflow's step", async () => {
     const service = new Service();
     await service.start(forward);
-    const publish = async (): Promise<void> => void (await service.runtime.publisher(receipts).publish(2));
+    const publish = async (): Promise<void> => {
+      await service.runtime.publisher(receipts).publish(2);
+    };
     const job = defineWorkflow({
       name: 'job',
       version: 1,

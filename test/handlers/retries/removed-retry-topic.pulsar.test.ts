@@ -25,7 +25,9 @@ function shop(namespace: string, connect: () => Transport) {
         attempt === 1 ? (tried.push(payload), retryAfter(2_000)) : (charged.push(payload), success()),
     });
     const runtime = await Runtime.start({ transport: connect(), namespace, logger: SILENT, handlers: [charge] });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return runtime;
   };
   return { tried, charged, start };
@@ -61,7 +63,8 @@ for (const client of ['wire', 'pulsar'] as const) {
   }
 
   test(`${client}() looks for retries without creating a topic or logging a warning`, async ({ pulsar, module }) => {
-    void module; // Naming the fixture skips the test if the addon is not built.
+    // oxlint-disable-next-line no-unused-expressions -- naming the fixture skips the test if the addon is not built
+    module;
     const namespace = `public/retries-${randomUUID()}`;
     await pulsar.admin.createNamespace(namespace);
 

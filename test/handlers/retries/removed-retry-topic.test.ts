@@ -54,7 +54,9 @@ function shop() {
       ...options,
     });
     const runtime = await Runtime.start({ transport, clock, logger, handlers: [charge] });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return runtime;
   }
   /** Runs the other release until it has left one retry. */

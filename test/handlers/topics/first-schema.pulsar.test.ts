@@ -16,7 +16,9 @@ async function newNamespace({ admin, serviceUrl, address }: SharedPulsar) {
   const start = async (config: PulseworkConfig) => {
     const logger = consoleLogger({ level: 'silent' });
     const { runtime } = await startApplication({ ...config, namespace, logger }, connect());
-    onTestFinished(async () => void (await runtime.drain()));
+    onTestFinished(async () => {
+      await runtime.drain();
+    });
     return runtime;
   };
   // A pattern matches only the topics that exist.

@@ -27,7 +27,9 @@ describe.each([
     broker.createSubscription('stock', 'earlier');
     for (const config of [first, { handlers: [typedHandler()] }]) {
       const { runtime } = await startApplication({ ...config, logger }, await connect(broker, logger));
-      onTestFinished(async () => void (await runtime.drain()));
+      onTestFinished(async () => {
+        await runtime.drain();
+      });
     }
     return problems();
   }

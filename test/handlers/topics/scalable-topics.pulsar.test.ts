@@ -106,7 +106,9 @@ async function start(
 ) {
   const { logger, problems } = problemLog();
   const runtime = await Runtime.start({ transport: wire({ serviceUrl, adminUrl }), handlers, logger, ...options });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return { runtime, problems };
 }
 

@@ -19,7 +19,9 @@ it('a table warns of a second gap, and reports a lag until its delayed reload', 
   const logger = { debug: () => undefined, info: log, warn: log, error: log };
   const prices = topic<number>('prices');
   const runtime = await Runtime.start({ transport, handlers: [], tables: [table(prices)], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const count = (text: string) => lines.filter((line) => line.includes(text)).length;
   const reportGap = () => onResumed?.('prices', true);
   const stateAfter = async (ms: number) => {

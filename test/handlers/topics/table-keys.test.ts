@@ -190,7 +190,9 @@ describe("a handler of its table's topic", () => {
     });
     const logger = { debug() {}, info() {}, warn, error: warn };
     const runtime = await Runtime.start({ transport, logger, handlers: [handler] });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
 
     await expect.poll(() => seen).toEqual([undefined, undefined]);
     expect(warn).not.toHaveBeenCalled();
@@ -206,7 +208,9 @@ it.each([
   const transport = embedded();
   const opened = vi.spyOn(transport, 'publisher');
   const runtime = await Runtime.start({ transport, handlers: [], tables: hasTable ? [table(topic('prices'))] : [] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
 
   await runtime.publisher(changes).publish(1, { key: 'tea' });
 

@@ -52,7 +52,9 @@ test.for([
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
 
   const runtime = await Runtime.start({ transport, handlers: [], tables: [prices], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await expect.poll(() => endOfLoad).toHaveBeenCalled();
 
   expect(Object.fromEntries(prices)).toEqual({ tea: 3, jam: 2, rye: 4, oat: 5 });

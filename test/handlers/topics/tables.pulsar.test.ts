@@ -22,7 +22,9 @@ async function startWorker({ serviceUrl }: SharedPulsar, options: Partial<Runtim
   const log = (message: string) => void logged.push(message);
   const logger: Logger = { debug: () => {}, info: log, warn: log, error: log };
   const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers: [], logger, ...options });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return { runtime, logged };
 }
 

@@ -22,7 +22,9 @@ async function failWith(reasons: readonly (string | Error)[], properties: Record
   const handlers = [world.handler({ concurrency: 1 })];
   const logger = consoleLogger({ level: 'silent' });
   const runtime = await Runtime.start({ transport: world.transport(), handlers, plugins, logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   world.outcome = ({ payload }) => poison(reasons[(payload as { n: number }).n]!);
   for (const n of reasons.keys()) await runtime.publisher(topic(world.source)).publish({ n }, { properties });
   await until(() => dead === reasons.length);

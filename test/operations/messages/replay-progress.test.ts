@@ -68,8 +68,9 @@ it('a replay is incomplete if the broker has deleted part of its range', async (
 it('a replay reports its position every ten seconds', async () => {
   const { replay } = await indexed(['a', 'b', 'c', 'd', 'e'], seconds(5), { concurrency: 1 });
   const reportedAfter: number[] = [];
-  const onProgress = ({ position, completed }: ReplayProgress): void =>
-    void (position && reportedAfter.push(completed));
+  const onProgress = ({ position, completed }: ReplayProgress): void => {
+    if (position) reportedAfter.push(completed);
+  };
 
   await replay({ ...INDEX, onProgress });
 

@@ -396,7 +396,9 @@ describe('a replay to a trigger', () => {
     await publish(bills, bill('b'));
     await fleet.workflows.handle('pay', 'b').delete();
     const announced: unknown[] = [];
-    const onProgress = ({ replacing }: ReplayProgress): void => void (replacing && announced.push(replacing));
+    const onProgress = ({ replacing }: ReplayProgress): void => {
+      if (replacing) announced.push(replacing);
+    };
 
     expect(await replay({ ...STARTS, onProgress })).toMatchObject({ workflows: counts(1, 1, 1) });
     expect(announced).toEqual([{ name: 'pay', id: 'a' }]);

@@ -32,7 +32,9 @@ function classes(name: string, step: string) {
     constructor(@Inject(WorkflowsRef) @inject(WorkflowsRef) readonly workflows: WorkflowsRef) {}
 
     async run(flow: ExtendedFlow<Ship>) {
-      await flow.step(step, async () => void (await this.workflows.get()));
+      await flow.step(step, async () => {
+        await this.workflows.get();
+      });
       await flow.signal('paid');
     }
   }

@@ -41,7 +41,9 @@ test('a rehearsal reports messages, schemas and handlers, and changes nothing', 
     ],
   });
   const { runtime } = await startApplication(release(Order), connect());
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   for (const id of ['a', 'b', 'late', 'c']) await runtime.publisher(orders).publish({ id }, { key: id });
   const stateOfBroker = async () => {
     const topics = ((await admin.call('GET', `/persistent/${namespace}`)) as string[]).toSorted();
@@ -94,7 +96,9 @@ test('the status of the workers is enough to check a pattern handler', async ({ 
     handlers: [defineHandler({ name: 'charge', source, payload, subscription, handle: () => success() })],
   });
   const { runtime } = await startApplication(release(Order), connect());
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await runtime.publisher(topic('orders-eu')).publish({ id: 'a' });
   const verdictOf = async (config: PulseworkConfig) =>
     (await rehearse(config, connect())).findings.map(({ status, message }) => `${status}: ${message}`).join('\n');

@@ -29,7 +29,9 @@ it('the overview counts only the own letters of handlers that share a dead lette
   const logger = consoleLogger({ level: 'silent' });
   const clock = new LeapingClock();
   const runtime = await Runtime.start({ transport: embedded({ clock }), handlers, plugins: [plugin], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   for (let n = 0; n < 5; n++) await runtime.publisher(topic('orders')).publish(n);
 
   const counts = async () => {
@@ -59,7 +61,9 @@ it.each([1, 3])(
     const plugin = dashboard({ port: 0 });
     const logger = consoleLogger({ level: 'silent' });
     const runtime = await Runtime.start({ transport: embedded({ broker }), handlers, plugins: [plugin], logger });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
 
     expect(await listAll(world.letters(handlers))).toHaveLength(3);
     await expect

@@ -27,7 +27,9 @@ async function application({ admin, serviceUrl, address }: SharedPulsar, handler
   const setup = { config, env: { PULSAR_URL: serviceUrl, PULSAR_ADMIN_URL: address.adminUrl } };
   const worker = async (version: string, logger: Logger = silent): Promise<Runtime> => {
     const runtime = await Runtime.start({ ...config, transport: wire({ serviceUrl }), status: { version }, logger });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return runtime;
   };
   return { namespace, setup, worker };

@@ -25,7 +25,9 @@ async function withDeadLetter(source: string, storeName: string) {
   let isDead = false;
   const plugins = [{ name: 'observe', onDeadLettered: () => void (isDead = true) }];
   const { runtime, workflows } = await startApplication({ ...config, plugins }, transport);
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   await runtime.publisher(topic<number>(source)).publish(7);
   await until(() => isDead);
   return { workflows, letters: new DeadLetters({ ...config, transport: embedded({ broker: transport.broker }) }) };
@@ -64,7 +66,9 @@ it('a redrive skips a dead-lettered remote step request, unless `via` is set or 
   const config = { handlers: [handler], workflows: { store: memoryWorkflowStore(), definitions: [pay] } };
   const logger = consoleLogger({ level: 'silent' });
   const { runtime, workflows } = await startApplication({ ...config, logger }, world.transport());
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   world.outcome = () => poison('declined');
   await expect((await workflows!.start(pay, { id: 'A-1', input: null })).result()).rejects.toThrow('declined');
   await expect.poll(() => listAll(world.letters([handler]))).toHaveLength(1);

@@ -23,7 +23,14 @@ it('three requests a night make one scan on each of seven nights', async () => {
   const { requestScan } = load({});
   let scans = 0;
   const fleet = await startFleet(({ sleep }) =>
-    running(load({ scanLibrary: () => sleep(seconds(5)).then(() => void scans++) }).scan),
+    running(
+      load({
+        scanLibrary: () =>
+          sleep(seconds(5)).then(() => {
+            scans++;
+          }),
+      }).scan,
+    ),
   );
 
   for (let night = 1; night <= 7; night++) {

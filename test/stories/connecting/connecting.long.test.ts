@@ -68,7 +68,9 @@ it('workers with two brokers in their URL survive the failure of one, and then o
   const first = await serveBroker(cluster);
   const second = await serveBroker(cluster);
   const servers = [first, second];
-  onTestFinished(async () => void (await Promise.all(servers.map((server) => server.close()))));
+  onTestFinished(async () => {
+    await Promise.all(servers.map((server) => server.close()));
+  });
   const serviceUrl = `${first.serviceUrl},127.0.0.1:${second.port}`;
   const config = { ...billing(collectInto(charged)), logger: consoleLogger({ level: 'silent' }) };
   async function startWorker() {

@@ -26,7 +26,9 @@ function openShop(pulsar: SharedPulsar) {
       encryptionKeys: Object.fromEntries(names.map((name) => [name, KEYS[name][part]])),
     });
   const workers: RunningApplication[] = [];
-  onTestFinished(async () => void (await Promise.all(workers.map(({ runtime }) => runtime.close()))));
+  onTestFinished(async () => {
+    await Promise.all(workers.map(({ runtime }) => runtime.close()));
+  });
   return {
     async deploy(config: PulseworkConfig, keys: KeyName[]) {
       for (let replaced = 0; replaced < 3; replaced++) {

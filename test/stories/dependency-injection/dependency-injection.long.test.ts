@@ -26,7 +26,9 @@ class Shipping {
 
   async run(flow: ExtendedFlow, id: string) {
     await flow.sleep('pack', seconds(10));
-    await flow.step('notify', async () => void (await this.runtime.publisher(receipts).publish(id)));
+    await flow.step('notify', async () => {
+      await this.runtime.publisher(receipts).publish(id);
+    });
     return id;
   }
 }

@@ -130,7 +130,9 @@ it.each([true, false])(
     const fleet = closedAfterTest(await testFleet(service('shipping', (id) => !hasMoved(id))));
     const config = { ...service('dispatch', hasMoved), logger };
     const { runtime } = await fleet.run(startApplication(config, embedded({ broker: fleet.broker })));
-    onTestFinished(async () => void (await fleet.run(runtime.close())));
+    onTestFinished(async () => {
+      await fleet.run(runtime.close());
+    });
 
     if (rollsBack) await fleet.deploy(service('shipping', () => true));
     await placeOrders(fleet);

@@ -234,7 +234,9 @@ describe('TTL and retention', () => {
 async function startServiceWithOwnStore(fleet: TestFleet, config: ReturnType<typeof running>) {
   const service = { ...config, logger: consoleLogger({ level: 'silent' }) };
   const { runtime } = await fleet.run(startApplication(service, embedded({ broker: fleet.broker })));
-  onTestFinished(async () => void (await fleet.run(runtime.close())));
+  onTestFinished(async () => {
+    await fleet.run(runtime.close());
+  });
 }
 
 it.each(SHORT_EVENTS)('a child in another database runs once and reaches its parent through %s', async (_, event) => {

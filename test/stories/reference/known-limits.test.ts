@@ -94,7 +94,9 @@ it.each([
   ["each row's id stores every row once", true, ids('row', 6)],
 ])('after a restore, a warehouse that deduplicates by %s', async (_, usesRowIds, expected) => {
   const warehouse = new Map<string, string[]>();
-  const insert = (key: string, rows: string[]) => void (warehouse.has(key) || warehouse.set(key, rows));
+  const insert = (key: string, rows: string[]) => {
+    if (!warehouse.has(key)) warehouse.set(key, rows);
+  };
   const exporter = defineWorkflow({
     name: 'export',
     version: 1,

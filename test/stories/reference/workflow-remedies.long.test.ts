@@ -49,7 +49,14 @@ describe('a step that overtakes its cancellation', () => {
     const account = { cents: 0, charges: 0 };
     const refund = () => void (account.cents -= 500);
     const charge = (flow: ExtendedFlow) =>
-      flow.step('charge', () => void ((account.cents += 500), account.charges++), { compensate: refund });
+      flow.step(
+        'charge',
+        () => {
+          account.cents += 500;
+          account.charges++;
+        },
+        { compensate: refund },
+      );
     return { account, charge, refund };
   }
 
@@ -100,7 +107,9 @@ describe.each(['returns', 'throws'])('a branch still waits when the function %s'
     ["the function's finally block", true],
   ])('cleanup in %s runs: %s', async (place, isReleased) => {
     let releases = 0;
-    const release = () => void releases++;
+    const release = () => {
+      releases++;
+    };
     async function run(flow: ExtendedFlow) {
       try {
         const compensate = place === 'a compensation' ? release : undefined;
@@ -246,7 +255,10 @@ describe('a deploy in the middle of a map over ids', () => {
     const release =
       (customers: string[], skipped?: string) =>
       ({ sleep }: FleetProcess) => {
-        const invoice = (id: string) => sleep(seconds(20)).then(() => void (id === skipped || invoiced.add(id)));
+        const invoice = (id: string) =>
+          sleep(seconds(20)).then(() => {
+            if (id !== skipped) invoiced.add(id);
+          });
         return running(order((flow) => flow.map('invoice', customers, invoice, { concurrency: 1 }).then(() => 'done')));
       };
     const first = release(CUSTOMERS);

@@ -27,10 +27,16 @@ async function openShop(
     input: z.string(),
     async run(flow, id) {
       await flow.step('reserve', () => id, { compensate: () => void released.push(id) });
-      await flow.step('charge', async ({ idempotencyKey }) => void (await charge(idempotencyKey, fleet.clock)), {
-        redelivery: { maxDeliveries: 2 },
-        ...options,
-      });
+      await flow.step(
+        'charge',
+        async ({ idempotencyKey }) => {
+          await charge(idempotencyKey, fleet.clock);
+        },
+        {
+          redelivery: { maxDeliveries: 2 },
+          ...options,
+        },
+      );
     },
   });
   const fleet: TestFleet = await startFleet({ ...running(checkout), plugins: [stepErrors] });

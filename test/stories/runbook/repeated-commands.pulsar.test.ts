@@ -39,7 +39,9 @@ async function openShop(pulsar: SharedPulsar, { skip, onTestFinished }: Pick<Tes
   });
   const startWorker = async () => {
     const { runtime, workflows } = await startApplication(createConfig(), wire({ serviceUrl }));
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return workflows!;
   };
   const [workflows] = await Promise.all([startWorker(), startWorker(), startWorker()]);

@@ -83,7 +83,9 @@ it.each([
   const starts = await replay(fleet, {
     ...STARTS,
     replace: true,
-    onProgress: ({ replacing }) => void (replacing && announced.push(replacing.id)),
+    onProgress: ({ replacing }) => {
+      if (replacing) announced.push(replacing.id);
+    },
   });
   expect(announced).toEqual(['wrong', 'wrongOpen']);
   for (const { workflows, replacedRuns } of [preview, starts]) {

@@ -76,7 +76,9 @@ class Site {
       logger: consoleLogger({ level: 'silent' }),
     };
     const { runtime, workflows } = await startApplication(this.#config, wire({ serviceUrl: this.env['PULSAR_URL']! }));
-    this.#onFinished(async () => void (await runtime.close()));
+    this.#onFinished(async () => {
+      await runtime.close();
+    });
     return { runtime, workflows: workflows! };
   }
 

@@ -76,8 +76,9 @@ test('three workers charge and ship each order once through a bad release, lost 
       workers.push({ ...(await startApplication(config, wire({ serviceUrl: pulsar.serviceUrl }))), pool });
     }
   }
-  const stop = async (count: number) =>
-    void (await Promise.all(workers.splice(-count).map(({ runtime }) => runtime.drain())));
+  const stop = async (count: number) => {
+    await Promise.all(workers.splice(-count).map(({ runtime }) => runtime.drain()));
+  };
   const place = (placed: string[]) =>
     Promise.all(placed.map((id) => workers[0]!.runtime.publisher(orders).publish(id)));
   const subscribe = (subscription: string) =>

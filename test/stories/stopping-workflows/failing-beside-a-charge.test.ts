@@ -25,7 +25,9 @@ test.each([
             {
               onCancel,
               redelivery: { maxDeliveries: 3, backoff: fixedBackoff(seconds(10)) },
-              compensate: () => void ++provider.refunds,
+              compensate: () => {
+                ++provider.refunds;
+              },
             },
           ),
           flow.sleep('packing', seconds(3)).then(() => flow.step('label', () => poison('no courier'))),

@@ -71,7 +71,9 @@ describe('a catch that rethrows everything except a failed step', () => {
         } catch (error) {
           if (!(error instanceof PulseworkError) || error.code !== 'WORKFLOW_STEP_FAILED') throw error;
         }
-        await flow.step('ship', () => void shipped++);
+        await flow.step('ship', () => {
+          shipped++;
+        });
       }
       return flow.scope('fulfil', fulfil, { timeoutMs: minutes(1) });
     });

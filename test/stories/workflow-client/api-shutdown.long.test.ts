@@ -122,7 +122,9 @@ it('an open stream holds the shutdown until its deadline, and continues in anoth
   const store = memoryWorkflowStore();
   async function connect() {
     const runtime = await Runtime.start({ transport: embedded({ broker }), handlers: [], logger });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return runtime;
   }
   const serve = async (runtime: Runtime) =>

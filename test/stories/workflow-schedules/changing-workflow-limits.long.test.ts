@@ -22,7 +22,9 @@ function exportService() {
       async run(flow) {
         await flow.step('open', () => void active.add(flow.id));
         await flow.sleep('work', hours(1));
-        await flow.step('close', () => void (active.delete(flow.id) && finished.push(flow.id)));
+        await flow.step('close', () => {
+          if (active.delete(flow.id)) finished.push(flow.id);
+        });
       },
     });
   return { active, finished, exporter };

@@ -46,7 +46,9 @@ export async function openShop({ onTestFinished }: Pick<TestContext, 'onTestFini
   const logs: string[] = [];
   const logger = consoleLogger({ level: 'info', write: (line) => void logs.push(line) });
   const runtime = await Runtime.start({ transport, namespace, handlers: [], plugins: [board], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const workflows = await Workflows.start({
     runtime,
     store,

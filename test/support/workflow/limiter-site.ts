@@ -27,8 +27,9 @@ export function createLimiterSite(limits: WorkflowLimits<number>) {
   const active = new Set<number>();
   let maxActiveCount = 0;
   const runtimes: Runtime[] = [];
-  const stop = async (kept = 0) =>
-    void (await Promise.all([...runtimes.splice(kept).map((each) => each.drain()), clock.advanceBy(1_000)]));
+  const stop = async (kept = 0) => {
+    await Promise.all([...runtimes.splice(kept).map((each) => each.drain()), clock.advanceBy(1_000)]);
+  };
   onTestFinished(() => stop());
   /** @param kept how many of the oldest workers keep running */
   const deploy = async (release: Release, kept = 0, versions = [1]) => {

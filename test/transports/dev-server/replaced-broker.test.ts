@@ -37,7 +37,9 @@ test('a table and a broadcast follow a topic whose message ids have restarted', 
   });
   const transport = wire({ serviceUrl: server.serviceUrl });
   const runtime = await Runtime.start({ transport, handlers: [notify], tables: [prices], logger, status: false });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const publish = (key: string, value: number) => runtime.publisher(priceChanges).publish(value, { key });
   await Promise.all(Array.from({ length: 3 }, (_, n) => publish(`old-${n}`, n)));
   await expect.poll(() => [prices.size, received.length], { timeout: PATIENCE_MS }).toEqual([3, 3]);

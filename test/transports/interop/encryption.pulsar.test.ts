@@ -37,7 +37,9 @@ async function start(
 ): Promise<void> {
   const transport = wire({ serviceUrl, encryptionKeys: { app } });
   const runtime = await Runtime.start({ transport, handlers, outbox, logger: SILENT });
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
 }
 
 test.for([

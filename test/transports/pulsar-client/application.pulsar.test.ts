@@ -56,7 +56,9 @@ test.for([
     { workflows, logger },
     official({ module, serviceUrl: pulsar.serviceUrl }),
   );
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
 
   await runtime.publisher(receipts).publish('A-1');
   await expect.poll(() => hasRun).toBe(true);
@@ -72,7 +74,9 @@ test("the guide lists the dashboard's pages that need status", async ({ module, 
   const workflows = { store: memoryWorkflowStore(), definitions: [idle] };
   const config = { handlers, workflows, plugins: [plugin], logger: problemLog().logger };
   const { runtime } = await startApplication(config, official({ module, serviceUrl: pulsar.serviceUrl }));
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
   const routeByPage = {
     Overview: 'overview',
     Workers: 'workers',

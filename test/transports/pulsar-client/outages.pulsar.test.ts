@@ -165,7 +165,8 @@ test.for([
 ] as const)(
   'the process exits after drain when the broker is %s and the token is a %s',
   async ([broker, token], { module, pulsar, proxy }) => {
-    void module; // Naming the fixture skips the test if the addon is not built.
+    // oxlint-disable-next-line no-unused-expressions -- naming the fixture skips the test if the addon is not built
+    module;
     const program = await bundledProgram('test/support/pulsar-client/draining-program.ts');
     const args = [...program, proxy.serviceUrl, pulsar.newTopic(), token];
     const worker = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });

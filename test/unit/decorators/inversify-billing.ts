@@ -50,7 +50,9 @@ export async function startAndSetReference({ Billing, container }: ReturnType<ty
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const resolve = inversifyResolver(container);
   const runtime = await Runtime.start({ transport: embedded(), handlers: [Billing], resolve, logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   reference.set(runtime);
   return runtime;
 }

@@ -89,7 +89,9 @@ it('a binding that is added after the resolver, only if there is none, reaches t
   const logger = consoleLogger({ level: 'silent' });
 
   const runtime = await Runtime.start({ transport: embedded(), handlers: [Audit], resolve: config.resolve, logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
 
   const { resolve } = config;
   const audit = await Promise.resolve(typeof resolve === 'function' ? resolve(Audit) : resolve.resolve(Audit));

@@ -30,7 +30,10 @@ const part = define('part', async (flow, kind) => {
   if (kind === 'done') return 5;
   if (kind === 'idle') return flow.signal('go');
   if (kind === 'nest') return flow.child('part', 'idle', { id: 'leaf' });
-  if (kind === 'detach') return void (await flow.startChild('part', 'idle', { id: 'leaf' }));
+  if (kind === 'detach') {
+    await flow.startChild('part', 'idle', { id: 'leaf' });
+    return;
+  }
   const fail = () => flow.step('unlock', () => poison('locked'), { onCancel: 'finish' });
   return kind === 'fail' ? fail() : withCleanup(flow.signal('go'), fail);
 });

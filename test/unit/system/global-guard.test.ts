@@ -114,7 +114,7 @@ it('code that runs between the turns of workflow code sees the original Date', a
   const workflowCode = async (): Promise<void> => {
     await Promise.resolve();
     outside(() => seen.push(seesOriginalDate()));
-    void new Date();
+    new Date().getTime();
   };
 
   const [uses] = await Promise.all([usesOf(workflowCode), look()]);

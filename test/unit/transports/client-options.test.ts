@@ -26,7 +26,9 @@ async function start(transport: Transport, options: HandlerOptions = {}): Promis
     handle: () => success(),
   });
   const runtime = await Runtime.start({ transport, handlers: [handler], logger: SILENT });
-  onTestFinished(async () => void (await runtime.drain()));
+  onTestFinished(async () => {
+    await runtime.drain();
+  });
   return runtime;
 }
 

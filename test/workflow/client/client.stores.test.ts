@@ -35,7 +35,9 @@ async function shop(fleet: Fleet, setsAttributes = true) {
   await fleet.worker([definition], { scanIntervalMs: hours(1) });
   const transport = embedded({ broker: fleet.broker });
   const runtime = await Runtime.start({ transport, handlers: [], logger: consoleLogger({ level: 'silent' }) });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const client = await WorkflowClient.connect({ runtime, store: fleet.newStore(), contracts: [cart] });
   return { client, steps, definition };
 }

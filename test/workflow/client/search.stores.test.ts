@@ -21,7 +21,9 @@ const SEARCHES: Partial<WorkflowSearch>[] = [
 onEveryStore('search pages contain each matching workflow once, and no internal or foreign records', async (fleet) => {
   const store = fleet.newStore();
   const runtime = await Runtime.start({ transport: embedded(), handlers: [] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const contracts = ['a', 'b'].map((name) => ({ name, version: 1, input: z.null() }));
   await WorkflowClient.connect({ runtime, store, contracts });
   // In store order. Each 20 share a time, and only the older half is mixed with other records.

@@ -62,8 +62,9 @@ async function startInFormat5({ run, options, cancellations = 0 }: Case) {
   await store.open();
   const steps: unknown[] = [];
   const runtimes: core.Runtime[] = [];
-  const stop = async () =>
-    void (await Promise.all([...runtimes.splice(0).map((each) => each.drain()), clock.advanceBy(1_000)]));
+  const stop = async () => {
+    await Promise.all([...runtimes.splice(0).map((each) => each.drain()), clock.advanceBy(1_000)]);
+  };
   onTestFinished(stop);
   const addWorker = async (release: typeof current) => {
     const logger = core.consoleLogger({ level: 'silent' });
@@ -174,7 +175,9 @@ describe('a run with callbacks', () => {
     const addRuntime = async (release: typeof current) => {
       const logger = core.consoleLogger({ level: 'silent' });
       const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers: [], logger });
-      onTestFinished(async () => void (await Promise.all([runtime.close(), clock.advanceBy(1_000)])));
+      onTestFinished(async () => {
+        await Promise.all([runtime.close(), clock.advanceBy(1_000)]);
+      });
       return runtime;
     };
     const job = (release: typeof current) =>

@@ -235,7 +235,11 @@ describe('a hold', () => {
   it('ends with a cancellation, which compensates', async () => {
     let undone = 0;
     const { fleet, api, start, status } = await deploy(async (flow) => {
-      await flow.step('store', () => null, { compensate: () => void undone++ });
+      await flow.step('store', () => null, {
+        compensate: () => {
+          undone++;
+        },
+      });
       await flow.step('extract', fail, ONCE);
     }, HOLDS);
     await start();

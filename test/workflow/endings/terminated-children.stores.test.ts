@@ -131,7 +131,13 @@ for (const [title, run, warnings] of [
   ['that goes on', (flow) => offer(flow).then(() => flow.sleep('rest', seconds(10))), 1],
   ['that has ended', (flow) => offer(flow), 1],
   ['that compensates the child', (flow) => offer(flow, () => undefined), 0],
-  ['that has detached the child', async (flow) => void (await flow.startChild('late', null)), 0],
+  [
+    'that has detached the child',
+    async (flow) => {
+      await flow.startChild('late', null);
+    },
+    0,
+  ],
 ] satisfies [string, (flow: ExtendedFlow) => Promise<unknown>, number][]) {
   inVirtualTime(`a parent ${title} logs ${warnings} warnings when the child completes`, async (fleet) => {
     const workflows = await fleet.worker([define('order', run), late]);

@@ -23,7 +23,9 @@ async function startWithChargeOutsideStep(limits = {}) {
   const bank = { charges: 0 };
   const started = await start(async (flow) => {
     await reserve(flow);
-    await new Promise(() => void bank.charges++);
+    await new Promise(() => {
+      bank.charges++;
+    });
   }, limits);
   return { ...started, bank };
 }

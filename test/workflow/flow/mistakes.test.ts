@@ -79,7 +79,13 @@ describe('a failure that nothing awaits', () => {
   it.each<[string, Method]>([
     ['a step', async (flow) => (void charge(flow), ship(flow))],
     ['the last step', async (flow) => void charge(flow)],
-    ['a step in an async function', async (flow) => void (async () => void (await charge(flow)))()],
+    [
+      'a step in an async function',
+      async (flow) =>
+        void (async () => {
+          await charge(flow);
+        })(),
+    ],
     ['a step in flow.all', async (flow) => void flow.all([charge(flow)])],
     ['a step in a scope', async (flow) => (void flow.scope('pay', () => charge(flow)), ship(flow))],
     ['a child', async (flow) => void flow.child(failing, null)],

@@ -80,7 +80,11 @@ it('a step whose own publish is rejected holds the run after its last attempt', 
   const publish = (): Promise<unknown> => run.fleet.worker(1).runtime.publisher(invoices).publish(cents);
   const run: TimedRun = await play(
     afterCharge((flow) =>
-      flow.sleep('wait', minutes(1)).then(() => flow.step('bill', async () => void (await publish()))),
+      flow.sleep('wait', minutes(1)).then(() =>
+        flow.step('bill', async () => {
+          await publish();
+        }),
+      ),
     ),
   );
   expect(await run.endingAt(600)).toBe('stuck');

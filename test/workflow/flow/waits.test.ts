@@ -13,7 +13,9 @@ const newLogger = () => ({ debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: 
 
 async function startWorker(definition: ReturnType<typeof job>, store = memoryWorkflowStore()) {
   const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger: newLogger() });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return Workflows.start({ runtime, store, definitions: [definition] });
 }
 

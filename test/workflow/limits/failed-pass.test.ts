@@ -67,7 +67,9 @@ it.each([
   const job = defineWorkflow({ name: 'job', version: 1, input: z.null(), limits, run: () => Promise.resolve() });
   const config = { logger: SILENT_LOGGER, workflows: { store, definitions: [job] } };
   const { runtime, workflows } = await startApplication(config, embedded({ clock }));
-  onTestFinished(async () => void (await Promise.all([runtime.close(), clock.advanceBy(seconds(60))])));
+  onTestFinished(async () => {
+    await Promise.all([runtime.close(), clock.advanceBy(seconds(60))]);
+  });
   for (const id of ['a', 'b']) await workflows?.start(job, { id, input: null });
   await clock.advanceUntil(() => writesInOutage > 0, { maxMs: seconds(10) });
   const writesBeforeShutdown = writesInOutage;

@@ -79,7 +79,9 @@ it.each<[string, Ending, string]>([
   ['times out if its child throws a TypeError', () => Promise.reject(new TypeError('no address')), 'cancelled'],
 ])('a parent %s', async (_, ending, status) => {
   const shop = new Shop();
-  const shipping = workflow('shipping', async (flow) => void (await ending(flow, false)));
+  const shipping = workflow('shipping', async (flow) => {
+    await ending(flow, false);
+  });
   const order = orderWith((flow) => flow.child(shipping, null), shop, false);
   const { statusAfter } = await startOrder(order, shipping);
 
@@ -88,7 +90,9 @@ it.each<[string, Ending, string]>([
 
 describe.each<ScopeOptions>([{ timeoutMs: minutes(10) }, BOUNDS])('a scope with %o', (bounds) => {
   function release(shop: Shop, work: Ending, isFixed: boolean, place: 'child' | 'grandchild' | 'run' | 'sibling') {
-    const shipping = workflow('shipping', async (flow) => void (await work(flow, isFixed)));
+    const shipping = workflow('shipping', async (flow) => {
+      await work(flow, isFixed);
+    });
     const parcel = workflow('parcel', (flow) => flow.child(shipping, null));
     const order = workflow('order', async (flow) => {
       await shop.book(flow, 'charge');
@@ -99,7 +103,13 @@ describe.each<ScopeOptions>([{ timeoutMs: minutes(10) }, BOUNDS])('a scope with 
         run: () => work(flow, isFixed),
         sibling: () => flow.signal('delivered'),
       };
-      await flow.scope('delivery', async () => void (await inScope[place]()), bounds);
+      await flow.scope(
+        'delivery',
+        async () => {
+          await inScope[place]();
+        },
+        bounds,
+      );
     });
     return [order, shipping, parcel] as const;
   }

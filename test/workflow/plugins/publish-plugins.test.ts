@@ -24,7 +24,9 @@ async function startWith(aroundPublish: NonNullable<Plugin['aroundPublish']>, st
   const plugins = [{ name: 'context', aroundPublish }];
   const logger = consoleLogger({ level: 'silent' });
   const runtime = await Runtime.start({ transport: embedded(), handlers: [], plugins, logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return Workflows.start({ runtime, store, definitions: [parent, child, timed] });
 }
 

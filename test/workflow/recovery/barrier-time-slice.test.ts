@@ -39,7 +39,9 @@ it('a worker spends up to 50 ms of a turn on barriers, and on wake-ups only afte
   });
   const config = { logger: SILENT_LOGGER, workflows: { store, definitions: [job] } };
   const { runtime, workflows } = await startApplication(config, embedded({ clock }));
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   async function longestTurnMs(eventOf: (id: string) => EventMessage): Promise<number> {
     const publisher = runtime.publisher(eventTopic('job'));
     const sending = Array.from({ length: EVENT_COUNT }, (_, n) => publisher.publish(eventOf(`${n}`), { key: `${n}` }));

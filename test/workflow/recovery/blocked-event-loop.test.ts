@@ -35,7 +35,9 @@ async function runJobs(run: (flow: ExtendedFlow) => Promise<unknown>, { count = 
   const { logger, problems } = problemLog();
   const config = { logger, workflows: { store: storeWith(store, calls), definitions: [job] } };
   const { runtime, workflows } = await startApplication(config, embedded({ clock }));
-  onTestFinished(async () => void (await Promise.all([runtime.close(), time.advanceBy(seconds(5))])));
+  onTestFinished(async () => {
+    await Promise.all([runtime.close(), time.advanceBy(seconds(5))]);
+  });
   const starts = Array.from({ length: count }, (_, id) => workflows!.start(job, { id: String(id), input: null }));
   await Promise.all([...starts, time.advanceBy(seconds(300))]);
   return {

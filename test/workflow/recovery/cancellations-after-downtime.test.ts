@@ -72,7 +72,9 @@ it.each<[string, Story]>([
 
 it.each([0, minutes(5)])('a cancellation on the topic goes before a start with a delay of %i ms', async (delayMs) => {
   const { fleet, api, shipped } = await placeOrders({
-    wait: async (flow) => void (flow.id.startsWith('order') && (await flow.signal('never'))),
+    wait: async (flow) => {
+      if (flow.id.startsWith('order')) await flow.signal('never');
+    },
   });
   const late = ids('late', 10);
   const startAt = delayMs === 0 ? undefined : new Date(fleet.clock.now() + delayMs);

@@ -52,7 +52,9 @@ async function startProcess(definitions: WorkflowsOptions['definitions'], only?:
   const logger = consoleLogger({ level: 'silent' });
   const config = { only, logger, workflows: { store: remoteStore, definitions } };
   const { runtime, workflows } = await settle(startApplication(config, embedded({ broker })));
-  onTestFinished(async () => void (await settle(runtime.close())));
+  onTestFinished(async () => {
+    await settle(runtime.close());
+  });
   return Object.assign(link, { workflows: workflows! });
 }
 

@@ -23,7 +23,9 @@ async function start(pool: pg.Pool, { schema }: PostgresPlace) {
   const lines: string[] = [];
   const logger = consoleLogger({ level: 'warn', write: (line) => void lines.push(line) });
   const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return { runtime, lines, store: postgresWorkflowStore({ pool, schema }) };
 }
 

@@ -147,7 +147,9 @@ it('a loop that drains its signals after a sleep reads all that were confirmed d
 it('signals and updates are handled while a broker outage holds back a timeout', async () => {
   const { fleet, order, mailed, start, at } = await fleetWith(async (flow, mail) => {
     flow.onUpdate('double', (value) => Number(value) * 2);
-    flow.onSignal('reply', async () => void (await mail()));
+    flow.onSignal('reply', async () => {
+      await mail();
+    });
     await flow.signal('go', { timeoutMs: minutes(3) });
   });
   await start();

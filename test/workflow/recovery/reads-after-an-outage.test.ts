@@ -29,7 +29,9 @@ it('a query of a run sees the signal that another process queued during an outag
   const within = async <T>(ms: number, call: Promise<T>) => (await Promise.all([call, clock.advanceBy(ms)]))[0];
   const startRuntime = async () => {
     const runtime = await Runtime.start({ transport: embedded({ broker }), handlers: [], logger: SILENT_LOGGER });
-    onTestFinished(async () => void (await within(seconds(1), runtime.close())));
+    onTestFinished(async () => {
+      await within(seconds(1), runtime.close());
+    });
     return runtime;
   };
   const reader = await Workflows.start({ runtime: await startRuntime(), store, definitions: [order] });

@@ -25,7 +25,9 @@ it('corrected code recovers a workflow that passed continueAsNew an invalid inpu
       input: z.number(),
       async run(flow, page) {
         if (page === 2) return 'done';
-        await flow.step('send', () => void sentCount++);
+        await flow.step('send', () => {
+          sentCount++;
+        });
         return flow.continueAsNew(next as number);
       },
     });

@@ -45,7 +45,9 @@ async function startWorker(run: (flow: ExtendedFlow) => Promise<unknown>, calls:
   });
   const config = { logger: problemLog().logger, workflows: { store: remoteStore, definitions: [define('job', run)] } };
   const { runtime, workflows } = await startApplication(config, embedded({ broker }));
-  onTestFinished(async () => void (await Promise.all([runtime.close(), time.advanceBy(seconds(5))])));
+  onTestFinished(async () => {
+    await Promise.all([runtime.close(), time.advanceBy(seconds(5))]);
+  });
   return { runtime, workflows: workflows!, start: (id: string) => workflows!.start('job', { id, input: null }) };
 }
 

@@ -16,7 +16,9 @@ async function storedWithLostKey() {
   const runtimeWith = async (workflowCodec: WorkflowCodec) => {
     const transport = embedded({ broker: fleet.broker });
     const runtime = await Runtime.start({ transport, handlers: [], logger, workflowCodec });
-    onTestFinished(async () => void (await Promise.all([runtime.close(), fleet.advanceBy(0)])));
+    onTestFinished(async () => {
+      await Promise.all([runtime.close(), fleet.advanceBy(0)]);
+    });
     return runtime;
   };
   const owner = await WorkflowClient.connect({

@@ -198,7 +198,9 @@ inVirtualTime('events that differ in their name or kind do not share an id', asy
 inVirtualTime('an early cancellation applies to the start, and early events are logged', async (fleet) => {
   const steps = [] as string[];
   const lines = [] as unknown[];
-  const info = (message: string, fields?: object) => void (message.includes('buffered') && lines.push(fields));
+  const info = (message: string, fields?: object) => {
+    if (message.includes('buffered')) lines.push(fields);
+  };
   const logger = { debug: () => undefined, info, warn: () => undefined, error: () => undefined };
   const runtime = await Runtime.start({ transport: embedded({ broker: fleet.broker }), handlers: [], logger });
   const order = define('order', (flow) => flow.step('ship', () => void steps.push(flow.id)));

@@ -28,7 +28,9 @@ async function run(flow: ExtendedFlow<typeof stock>): Promise<void> {
 async function clientOf(fleet: Fleet) {
   const transport = embedded({ broker: fleet.broker });
   const runtime = await Runtime.start({ transport, handlers: [], logger: consoleLogger({ level: 'silent' }) });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const store = fleet.newStore();
   const client = await WorkflowClient.connect({ runtime, store, contracts: [stock] });
   return { client, requests: () => store.list({ name: 'pulsework/query/stock', limit: 10 }) };

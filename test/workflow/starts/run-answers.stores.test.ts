@@ -177,7 +177,9 @@ inVirtualTime('a handle waits for a start that a publish plugin has sent on a de
     name: 'detour',
     aroundPublish: (request, next) => {
       if (!Buffer.from(request.message.payload ?? []).includes('"bob"')) return next(request);
-      detours.push(async () => void (await fleet.broker.publish(request.topic, request.message)));
+      detours.push(async () => {
+        await fleet.broker.publish(request.topic, request.message);
+      });
       return next({ ...request, topic: 'persistent://public/default/detour' });
     },
   };

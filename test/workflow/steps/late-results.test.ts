@@ -69,7 +69,9 @@ async function startOrder(attempts: readonly Attempt[], { options, code = oneSte
   let application = await startApplication(config, embedded({ clock }));
   const during = (ms: number, action?: Promise<unknown>) => Promise.all([action, time.advanceBy(ms)]);
   const stop = () => during(seconds(1), application.runtime.close());
-  onTestFinished(async () => void (await stop()));
+  onTestFinished(async () => {
+    await stop();
+  });
   await during(seconds(70), application.workflows!.start(order, { id: 'a', input: null }));
   return {
     storedText: async () => JSON.stringify(await store.read({ name: 'order', id: 'a' })),

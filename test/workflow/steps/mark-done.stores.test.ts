@@ -67,13 +67,19 @@ if (isPostgresRun()) {
           ['fee', 5],
           ['debit', 500],
         ] as const) {
-          await flow.step(name, async ({ tx }) => void (await tx.query(book, [-cents])), {
-            effects,
-            async compensate(_, { tx }) {
-              await tx.query(book, [cents]);
-              return isRefundBroken ? poison('the account is closed') : undefined;
+          await flow.step(
+            name,
+            async ({ tx }) => {
+              await tx.query(book, [-cents]);
             },
-          });
+            {
+              effects,
+              async compensate(_, { tx }) {
+                await tx.query(book, [cents]);
+                return isRefundBroken ? poison('the account is closed') : undefined;
+              },
+            },
+          );
         }
         await flow.step('seat', () => poison('sold out'));
       },

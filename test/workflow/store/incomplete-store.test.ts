@@ -19,7 +19,9 @@ it.each([
   { missing: 'changes.announce', change: { changes: { value: { watch: () => () => undefined } } } },
 ])('a worker, a client and a test fleet refuse a store that lacks $missing', async ({ missing, change }) => {
   const runtime = await Runtime.start({ transport: embedded(), handlers: [] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const store: WorkflowStore = Object.defineProperties(memoryWorkflowStore(), change);
   const problem = `lacks ${missing}; implement every member of WorkflowStore`;
 

@@ -41,7 +41,9 @@ async function workerWith(fleet: VirtualFleet, workflowCodec: WorkflowCodec, opt
     logger,
     workflowCodec,
   });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   return { runtime, workflows: await fleet.worker(options.definitions ?? [payment], { runtime, ...options }) };
 }
 

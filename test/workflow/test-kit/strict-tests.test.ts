@@ -60,7 +60,11 @@ describe.each(Object.entries(KITS))('%s', (_, open) => {
   it('runs each step of a strict test once, without advancing the clock', async () => {
     let runCount = 0;
     const many = order(async (flow) => {
-      for (let step = 0; step < 30; step++) await flow.step('count', () => void runCount++);
+      for (let step = 0; step < 30; step++) {
+        await flow.step('count', () => {
+          runCount++;
+        });
+      }
       return flow.map('double', [1, 2, 3, 4], (item) => item * 2, { concurrency: 2 });
     });
 

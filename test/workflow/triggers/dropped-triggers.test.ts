@@ -33,7 +33,9 @@ async function startWorker(code: TransportError['code'], ...triggersByVersion: r
   const ignore = (): void => undefined;
   const logger = { debug: ignore, info: ignore, warn: (text: string) => void warnings.push(text), error: ignore };
   const runtime = await Runtime.start({ transport, clock, logger, handlers: [] });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const definitions = triggersByVersion.map((triggers, index) =>
     defineWorkflow({
       name: 'order',

@@ -152,7 +152,9 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
   const start = async (options: Partial<RuntimeOptions> = {}): Promise<Runtime> => {
     const shared = { transport: embedded({ broker }), logger, workflowCodec };
     const runtime = await Runtime.start({ ...shared, handlers: [], ...options });
-    onTestFinished(async () => void (await runtime.close()));
+    onTestFinished(async () => {
+      await runtime.close();
+    });
     return runtime;
   };
   const board = dashboard({ port: 0 });

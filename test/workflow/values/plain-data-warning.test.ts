@@ -33,7 +33,9 @@ function deployment() {
   const finish = async <T>(call: Promise<T>): Promise<T> => (await Promise.all([call, clock.advanceBy(10_000)]))[0];
   const startProcess = async (options: Partial<RuntimeOptions>): Promise<Runtime> => {
     const runtime = await finish(Runtime.start({ transport: embedded({ broker }), handlers: [], logger, ...options }));
-    onTestFinished(async () => void (await finish(runtime.close())));
+    onTestFinished(async () => {
+      await finish(runtime.close());
+    });
     return runtime;
   };
   return {

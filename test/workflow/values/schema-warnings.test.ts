@@ -11,8 +11,9 @@ type Run = (flow: ExtendedFlow) => Promise<unknown>;
 async function warnedFields(text: string, options: Partial<WorkflowOptions>, sent: unknown, run?: Run) {
   const fields: unknown[] = [];
   const ignore = () => undefined;
-  const warn = (message: string, about?: Record<string, unknown>) =>
-    void (message.includes(text) && fields.push(about?.['field']));
+  const warn = (message: string, about?: Record<string, unknown>) => {
+    if (message.includes(text)) fields.push(about?.['field']);
+  };
   const job = defineWorkflow({
     name: 'job',
     version: 1,

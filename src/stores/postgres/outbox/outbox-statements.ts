@@ -187,7 +187,9 @@ export class OutboxStatements {
       (await run('claiming messages', statement, values)).rows;
     return {
       tryLock: async (locks) => (await read(this.#sql.tryLock, [locks])).map((row) => Number(row['n'])),
-      unlock: async (locks) => void (await read(this.#sql.unlock, [locks])),
+      unlock: async (locks) => {
+        await read(this.#sql.unlock, [locks]);
+      },
       readLastWaitingId: async () => Number((await read(this.#sql.lastWaitingId, []))[0]?.['id'] ?? 0),
     };
   }

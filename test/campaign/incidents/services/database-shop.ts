@@ -76,7 +76,13 @@ const checkout = defineWorkflow({
   ],
   async run(flow, id) {
     if (id.startsWith('stock')) {
-      await flow.step('reserve', async () => void (await stock.query('SELECT 1')), { redelivery: SOON });
+      await flow.step(
+        'reserve',
+        async () => {
+          await stock.query('SELECT 1');
+        },
+        { redelivery: SOON },
+      );
     }
     const payment = await flow.signal('paid', { timeoutMs: id.startsWith('hasty') ? seconds(45) : days(1) });
     if (payment === undefined) return flow.step('expire', () => call('expire', id));

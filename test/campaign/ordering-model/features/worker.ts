@@ -61,7 +61,9 @@ export class Worker {
   async start(): Promise<this> {
     const { scenario, violations } = this.world;
     const ignore = () => undefined;
-    const error = (text: string) => void (text.startsWith('internal') && violations.push(text));
+    const error = (text: string) => {
+      if (text.startsWith('internal')) violations.push(text);
+    };
     this.runtime = await Runtime.start({
       transport: this.#transport(),
       clock: this.world.clock,

@@ -10,7 +10,7 @@ import { Peer } from './peer.js';
 import { runTool } from './processes.js';
 import { PulsarPeer } from './pulsar-peer.js';
 
-const PYTHON_PACKAGES = ['pulsar-client==3.13.0', 'fastavro==1.12.1'];
+const PYTHON_PACKAGES = ['pulsar-client==3.13.0', 'fastavro==1.16.0'];
 const PYTHON_PROGRAM = fileURLToPath(new URL('pulsar_peer.py', import.meta.url));
 const LOG_SETTINGS = fileURLToPath(new URL('log4j2-peer.xml', import.meta.url));
 const INSTALL_LIMIT_MS = 300_000;

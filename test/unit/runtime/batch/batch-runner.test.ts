@@ -39,8 +39,9 @@ class Bench {
   async start(options: Options, more: HandlerOptions = {}): Promise<this> {
     const { concurrency = 1, takesMs = 0, answer = () => success(), ...batch } = options;
     const silent = (): void => undefined;
-    const error = (message: string, fields: unknown) =>
-      void (message.startsWith('a batch') && this.errors.push([message, fields]));
+    const error = (message: string, fields: unknown) => {
+      if (message.startsWith('a batch')) this.errors.push([message, fields]);
+    };
     const observer: Plugin = {
       name: 'observer',
       aroundHandler: async ({ key }, next) => {

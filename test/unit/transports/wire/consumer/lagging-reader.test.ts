@@ -88,7 +88,9 @@ it('a table loads although the broker forgets its first reader during an unload'
   const transport = wire({ serviceUrl: server.url });
   const logger = consoleLogger({ level: 'silent' });
   const runtime = await Runtime.start({ transport, handlers: [], tables: [table(topic('t'))], logger });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
 
   expect(runtime.tableHealth()).toMatchObject([{ state: 'current' }]);
 });

@@ -78,7 +78,9 @@ describe('requiring nacks that keep key order (orderedNegativeAck: required)', (
     const { client, server, otherServer, other, passing, lines } = await start();
     const subscription = await client.openSubscription({ ...SPEC, orderedNegativeAck: 'required' });
     const told: string[] = [];
-    subscription.onState(({ topic, state }) => void (topic === SECOND && told.push(state)));
+    subscription.onState(({ topic, state }) => {
+      if (topic === SECOND) told.push(state);
+    });
     const moved = async (to: NonNullable<Script['CONNECT']>, state: SubscriptionState['state']) => {
       other.CONNECT = to;
       const { connection } = stateOf(subscription.states(), SECOND)!;

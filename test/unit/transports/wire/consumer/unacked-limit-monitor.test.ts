@@ -44,7 +44,9 @@ function watch(stats: Stats, deps: Partial<UnackedLimitMonitorDependencies> = {}
       hooks.whileAsking();
       return { requestId: 1, ...stats };
     },
-    onPermitsLost: () => void seen.lostPermits++,
+    onPermitsLost: () => {
+      seen.lostPermits++;
+    },
     onIdleWithBacklog: undefined,
     ...deps,
   });
