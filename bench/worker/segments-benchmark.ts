@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { jsonCodec } from '../../src/index.js';
 import { WireClient } from '../../src/wire.js';
 import type * as Cluster from '../../test/support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import type * as Versions from '../../test/support/servers/real-pulsar/cluster/versions.js';
+import type * as Artifacts from '../../test/support/servers/real-pulsar/artifacts.js';
 import { loadEntryPoint, onBothBuilds, type Build } from '../harness/builds.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 import { requiredVariable } from '../wire/wire-broker.js';
@@ -57,9 +57,9 @@ async function prepare(): Promise<string | undefined> {
 
 async function startCluster(): Promise<string | undefined> {
   // The compiled code of the variants has no such files.
-  const { missingForCluster } = (await import(`${SUPPORT}/versions.js`)) as typeof Versions;
+  const { missingTools } = (await import(`${SUPPORT}/../artifacts.js`)) as typeof Artifacts;
   const { PulsarCluster } = (await import(`${SUPPORT}/pulsar-cluster.js`)) as typeof Cluster;
-  const missing = await missingForCluster('5.0.2');
+  const missing = await missingTools();
   if (missing !== undefined) return missing;
   const { serviceUrl, brokers } = await PulsarCluster.start('5.0.2', 1);
   process.env['PULSAR5_URL'] = serviceUrl;

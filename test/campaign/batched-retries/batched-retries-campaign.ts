@@ -1,8 +1,9 @@
 // `batched-retries`: compares a round without failures with rounds in which 5% of the jobs always fail.
 import { bundledProgram } from '../../support/process/bundled-program.js';
+import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { startJavaPeer } from '../../support/servers/real-pulsar/client-peers.js';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import { install, missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
+import { install } from '../../support/servers/real-pulsar/cluster/versions.js';
 import { sharedBroker } from '../../support/servers/real-pulsar/shared-broker.js';
 import { SharedPulsar } from '../../support/servers/real-pulsar/shared-pulsar.js';
 import type { Campaign, Choices } from '../campaign.js';
@@ -30,7 +31,7 @@ class BatchedRetriesCampaign implements Campaign {
       this.#release = release;
       return cannotStart;
     }
-    const missing = await missingForCluster(PULSAR_VERSION);
+    const missing = await missingTools();
     if (missing !== undefined) return missing;
     await install(PULSAR_VERSION);
     const cluster = await PulsarCluster.start(PULSAR_VERSION);

@@ -4,13 +4,9 @@ import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { postgresMissing } from '../../support/servers/postgres/postgres-server.js';
+import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import {
-  PULSAR_VERSIONS,
-  install,
-  missingForCluster,
-  type PulsarVersion,
-} from '../../support/servers/real-pulsar/cluster/versions.js';
+import { PULSAR_VERSIONS, install, type PulsarVersion } from '../../support/servers/real-pulsar/cluster/versions.js';
 import type { Campaign, Choices } from '../campaign.js';
 import type { Evidence, Repair } from './evidence.js';
 import { FAULT_KINDS, planFaults } from './faults.js';
@@ -33,7 +29,7 @@ class ClusterCampaign implements Campaign {
   #worker: readonly string[] = [];
 
   async setUp(choices: Choices): Promise<string | undefined> {
-    const missing = postgresMissing() ?? (await missingForCluster(versionOf(choices)));
+    const missing = postgresMissing() ?? (await missingTools());
     if (missing !== undefined) return missing;
     const program = await buildWorker(process.env['PULSEWORK_PACKAGE']);
     this.#worker = choices['group'] === 'on' ? [...program, '--group'] : program;

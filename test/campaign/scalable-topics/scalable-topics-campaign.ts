@@ -2,8 +2,8 @@
 import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import { missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
 import type { Peer } from '../../support/servers/real-pulsar/peer.js';
 import type { Campaign, Choices } from '../campaign.js';
 import { startScalablePeer } from './java-peer.js';
@@ -28,7 +28,7 @@ class ScalableTopicsCampaign implements Campaign {
 
   setUp(): Promise<string | undefined> {
     mkdirSync(LOG_FOLDER, { recursive: true });
-    return missingForCluster('5.0.2');
+    return missingTools();
   }
 
   async run(seed: number, _minutes: number, choices: Choices): Promise<readonly string[]> {

@@ -5,12 +5,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Runtime, consoleLogger, defineHandler, success, topic } from 'pulsework';
 import { wire } from 'pulsework/wire';
+import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
-import {
-  PULSAR_VERSIONS,
-  missingForCluster,
-  type PulsarVersion,
-} from '../../support/servers/real-pulsar/cluster/versions.js';
+import { PULSAR_VERSIONS, type PulsarVersion } from '../../support/servers/real-pulsar/cluster/versions.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign, Choices } from '../campaign.js';
 import { Auditor, numberOf } from '../cluster/auditor.js';
@@ -145,7 +142,7 @@ export const transactionUnloadsCampaign: Campaign = {
   defaultRuns: 1,
   runLimitMs: 1_200_000,
   choices: { pulsar: PULSAR_VERSIONS, repeat: ['on', 'off'], group: ['off', 'on'] },
-  setUp: (choices) => missingForCluster(versionOf(choices)),
+  setUp: missingTools,
   summary: () => summaries.join('; '),
   async run(seed, _minutes, choices) {
     const folder = mkdtempSync(join(tmpdir(), `pulsework-transaction-unloads-${seed}-`));

@@ -41,10 +41,10 @@ import { runCli } from '../../support/fixtures/run-cli.js';
 import { problemLog } from '../../support/problem-log.js';
 import { runProgram } from '../../support/process/run-node.js';
 import { PATIENCE_MS, receive, textOf, texts } from '../../support/received.js';
+import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';
 import { PulsarCluster } from '../../support/servers/real-pulsar/cluster/pulsar-cluster.js';
 import { ScalableTopic } from '../../support/servers/real-pulsar/cluster/scalable-topic.js';
 import { TOKEN_SETTINGS, tokenOf } from '../../support/servers/real-pulsar/cluster/token-settings.js';
-import { missingForCluster } from '../../support/servers/real-pulsar/cluster/versions.js';
 import { PulsarAdmin } from '../../support/servers/real-pulsar/pulsar-admin.js';
 import { requireBroker } from '../../support/servers/real-pulsar/required-broker.js';
 
@@ -70,7 +70,7 @@ const admin = (): PulsarAdmin => new PulsarAdmin(adminUrl);
 
 beforeEach(async ({ skip }) => {
   if (serviceUrl !== '') return;
-  const reason = await (missing ??= missingForCluster('5.0.2'));
+  const reason = await (missing ??= missingTools());
   requireBroker(reason);
   skip(reason !== undefined, reason);
   const cluster = await (starting ??= PulsarCluster.start('5.0.2', 1, TOKEN_SETTINGS));

@@ -12,6 +12,7 @@ import { withFileLock } from './file-lock.js';
 const HERE = fileURLToPath(new URL('.', import.meta.url));
 const POM = join(HERE, 'pom.xml');
 const JAVA_SOURCES = join(HERE, 'java');
+const JAVA_VERSION = 25;
 
 /** Named with its version: the default version of a Maven goal depends on the installation. */
 const CLASS_PATH_GOAL = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
@@ -29,18 +30,11 @@ export function cacheFolder(): string {
 /** Returns why this machine cannot start a broker, or undefined if it can. */
 export async function missingTools(): Promise<string | undefined> {
   const tools = ['java', 'javac', 'mvn'];
-  const found = await Promise.all(
-    tools.map((tool) =>
-      runTool(tool, ['-version']).then(
-        () => true,
-        () => false,
-      ),
-    ),
-  );
-  const missing = tools.filter((_, index) => found[index] === false);
-  return missing.length === 0
+  const [java, javac, maven] = await Promise.all(tools.map((tool) => runTool(tool, ['--version']).catch(() => '')));
+  const isNewEnough = (output = ''): boolean => Number(/^\w+ (\d+)/m.exec(output)?.[1]) >= JAVA_VERSION;
+  return isNewEnough(java) && isNewEnough(javac) && maven !== ''
     ? undefined
-    : `no broker: ${missing.join(', ')} not found; Java 17 and Maven start one, PULSAR_URL names one`;
+    : `no broker: put JDK ${JAVA_VERSION} or later and Maven on PATH to start one, or name one in PULSAR_URL`;
 }
 
 /** Returns the class path of the broker and client. Runs Maven only if the pom has changed or a jar is missing. */
@@ -89,7 +83,7 @@ export async function javaPrograms(classPath: string, sourceFolder: string = JAV
   // Compiles into a temporary folder and renames it, so that other processes never see partial output.
   const unfinished = `${folder}.${randomUUID()}`;
   await mkdir(unfinished, { recursive: true });
-  const flags = ['-J-XX:TieredStopAtLevel=1', '-proc:none', '-Xlint:-options', '--release', '17'];
+  const flags = ['-J-XX:TieredStopAtLevel=1', '-proc:none', '--release', String(JAVA_VERSION)];
   await runTool('javac', [...flags, '-cp', classPath, '-d', unfinished, ...paths], { limitMs: COMPILE_LIMIT_MS });
   await rename(unfinished, folder).catch(async (error: unknown) => {
     await rm(unfinished, { recursive: true, force: true });

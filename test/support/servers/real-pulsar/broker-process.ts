@@ -12,8 +12,6 @@ export interface BrokerLaunch {
   readonly classPath: string;
   /** The compiled programs of `java/`. */
   readonly programs: string;
-  /** The Java executable. */
-  readonly java: string;
   /** The main class and its arguments. */
   readonly main: readonly string[];
   /** If set, the process is ready only once its health check passes. */
@@ -61,7 +59,7 @@ export class BrokerProcess {
     mkdirSync(folder.path, { recursive: true });
     const log = openSync(folder.logFile, 'a');
     const logBefore = statSync(folder.logFile).size;
-    const child = spawn(launch.java, javaArguments(launch), {
+    const child = spawn('java', javaArguments(launch), {
       // In its own process group, the broker does not receive Ctrl-C. The test run stops it.
       detached: true,
       cwd: folder.path,

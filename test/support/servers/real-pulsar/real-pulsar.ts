@@ -42,7 +42,6 @@ export async function startPulsar(options: PulsarOptions = {}, placement: Pulsar
       folder,
       classPath,
       programs,
-      java: 'java',
       main: [
         'OwnedBroker',
         ...['--config', folder.settingsFile],

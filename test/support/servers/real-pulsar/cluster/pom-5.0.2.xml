@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Pulsar 5.0.2. It needs Java 21 or later, and newer Jackson annotations than Maven would select. -->
+<!-- Pulsar 5.0.2. It needs newer Jackson annotations than Maven would select. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>pulsework.test</groupId>

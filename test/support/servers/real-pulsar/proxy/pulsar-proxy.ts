@@ -53,7 +53,6 @@ export async function startProxy(
   const launch: BrokerLaunch = {
     ...(await installProxy()),
     folder,
-    java: 'java',
     main: ['-Djava.net.preferIPv4Stack=true', 'OwnedProxy', '-c', folder.settingsFile],
     memoryMb: MEMORY_MB,
     outlives: false,
