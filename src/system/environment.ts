@@ -1,10 +1,11 @@
 // Process information, injected where needed so that other code avoids globals.
 import { hostname } from 'node:os';
-import { getHeapStatistics } from 'node:v8';
+import { readOldGenerationLimit } from './process-usage.js';
 
 export interface Environment {
   readonly host: string;
   readonly processId: number;
+  /** Without the young generation, which holds no lasting data. */
   readonly heapLimitBytes: () => number;
   /** A number in [0, 1). */
   readonly random: () => number;
@@ -19,7 +20,7 @@ export const NODE_VERSION: string = process.versions.node;
 export const systemEnvironment: Environment = {
   host: hostname(),
   processId: process.pid,
-  heapLimitBytes: () => getHeapStatistics().heap_size_limit,
+  heapLimitBytes: readOldGenerationLimit,
   random: () => Math.random(),
   randomForIds: () => Math.random(),
   getVariable: (name) => {

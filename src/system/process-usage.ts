@@ -25,8 +25,12 @@ export function readHeapUse(): HeapUse {
   return {
     usedBytes: spaces.reduce((sum, space) => sum + space.space_used_size, 0),
     pageBytes: spaces.reduce((sum, space) => sum + space.space_size, 0),
-    limitBytes: (oldGenerationLimitBytes ??= findOldGenerationLimit()),
+    limitBytes: readOldGenerationLimit(),
   };
+}
+
+export function readOldGenerationLimit(): number {
+  return (oldGenerationLimitBytes ??= findOldGenerationLimit());
 }
 
 /** V8 reports only the sum of both generations, and the young one can be the larger beside a small explicit limit. */

@@ -3,8 +3,6 @@ import { historyTooLargeText, isHistoryTooLargeText } from '../../core/base/rele
 import { WorkflowError } from '../define/workflow-errors.js';
 
 const MIB = 2 ** 20;
-/** V8's heap limit includes the young generation, which holds no history. */
-const YOUNG_GENERATION_BYTES = 48 * MIB;
 /** PostgreSQL returns a journal as one string, which V8 limits to 512 MiB. */
 const MAX_STRING_BYTES = 500 * MIB;
 
@@ -19,8 +17,7 @@ export interface HistoryLimits {
   readonly cacheBytes: number;
 }
 
-export function historyLimitsFor(heapLimitBytes: number): HistoryLimits {
-  const heapBytes = Math.max(heapLimitBytes / 2, heapLimitBytes - YOUNG_GENERATION_BYTES);
+export function historyLimitsFor(heapBytes: number): HistoryLimits {
   return {
     largeBytes: Math.min(16 * MIB, heapBytes / 16),
     maxLoadedBytes: Math.min(MAX_STRING_BYTES, heapBytes / 4),

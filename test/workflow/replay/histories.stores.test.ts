@@ -8,7 +8,7 @@ import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
 
 const START = { id: 'a', input: null };
 const page = () => 'x'.repeat(100_000);
-/** With 8 MB, a worker warns at 250 kB, loads 1 MB and holds 2 MB. */
+/** With 4 MB, a worker warns at 250 kB, loads 1 MB and holds 2 MB. */
 const setHeap = (bytes: number) => vi.spyOn(systemEnvironment, 'heapLimitBytes').mockReturnValue(bytes);
 afterEach(() => void vi.restoreAllMocks());
 
@@ -26,11 +26,11 @@ inVirtualTime(
       await fleet.advanceBy(1);
       return workflows;
     };
-    let workflows = await restart(8e6);
+    let workflows = await restart(4e6);
     for (const id of ['a', 'b']) await workflows.start(job, { id, input: null });
     await fleet.advanceBy(1);
     expect(fleet.logs[0]).toContain('workflow history is large');
-    workflows = await restart(8e6);
+    workflows = await restart(4e6);
     expect((await workflows.describe(job, 'a'))?.error?.message).toContain('too large for the memory');
     await workflows.terminate(job, 'b');
     await fleet.advanceBy(1);
@@ -49,7 +49,7 @@ for (const load of ['succeeds', 'fails once', 'crashes the worker']) {
       await flow.signal('go');
       await flow.signal('next');
     });
-    setHeap(8e6);
+    setHeap(4e6);
     await (await fleet.worker([job])).start(job, START);
     await fleet.advanceBy(1);
     await fleet.stopWorkers();
@@ -83,7 +83,7 @@ inVirtualTime('flow.shouldContinue() keeps its answers on a worker with another 
     await flow.signal('go');
     return pages;
   });
-  setHeap(8e6);
+  setHeap(4e6);
   await (await fleet.worker([job], NO_SCANS)).start(job, START);
   await fleet.advanceBy(1);
   await fleet.stopWorkers();

@@ -61,8 +61,8 @@ inVirtualTime('signals that outgrow the heap block their run, which a larger wor
     await workflows.start(upload, { id, input: null });
     for (let page = 0; page < 20; page++) await workflows.signal(upload, id, 'page', 'x'.repeat(50_000));
   }
-  // With 8 MB, a worker loads 0.7 MB of events.
-  workflows = await restart(8e6);
+  // With 4 MB, a worker loads 0.7 MB of events.
+  workflows = await restart(4e6);
   for (const id of ['kept', 'dropped']) await workflows.signal(upload, id, 'open', null);
   await fleet.advanceBy(1);
   expect(await workflows.describe(upload, 'kept')).toMatchObject({
