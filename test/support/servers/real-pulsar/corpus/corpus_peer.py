@@ -54,7 +54,9 @@ def plain(value, sample):
 def run(client, command, topic=None, sample=None, writer=None, reader=None, bytes=None):
     if command == "resolve":
         value = fastavro.schemaless_reader(io.BytesIO(base64.b64decode(bytes)), json.loads(writer), json.loads(reader))
-        return json.dumps(value, default=lambda part: plain(part, "avro"))
+        text = json.dumps(value, default=lambda part: plain(part, "avro"))
+        # JSON has no NaN, which Java writes as a string.
+        return json.dumps(json.loads(text, parse_constant=str))
     schema = SCHEMAS[sample](Customer)
     if command == "write":
         home = Address(city="K\u00f6ln", zip=50667)
