@@ -4,7 +4,7 @@ import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../../stories/support/story.js';
-import { Shop, workflow } from '../sagas/saga-kit.js';
+import { Shop, startOrder, workflow } from '../sagas/saga-kit.js';
 import { cancellations, onCancellation } from '../triggers/cancellable-booking.js';
 
 const REFUSAL = /was not cancelled, because it has timed out.*"force"/;
@@ -131,4 +131,16 @@ it('a run that is rolling back after its timeout accepts a cancellation', async 
 
   shop.silent.clear();
   expect([await statusAfter(minutes(10)), shop.effects]).toEqual(['cancelled', REFUNDED]);
+});
+
+it('a run that is rolling back only a scope after its timeout refuses a cancellation', async () => {
+  const shop = new Shop();
+  shop.silent.add('undo charge');
+  const run = (flow: ExtendedFlow) =>
+    flow.scope('payment', () => shop.book(flow, 'charge').then(() => flow.signal('approved')));
+  const { handle, statusAfter } = await startOrder(workflow('order', run, { timeoutMs: hours(1) }));
+  expect(await statusAfter(minutes(61))).toBe('running');
+  expect(shop.effects).toEqual(REFUNDED);
+
+  await expect(handle().cancel()).rejects.toThrow(REFUSAL);
 });

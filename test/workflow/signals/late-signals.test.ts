@@ -61,6 +61,28 @@ describe('during a store outage', () => {
     expect(fleet.deadLetters(events)).toHaveLength(letters);
   });
 
+  it('a late answer to a callback is gone, and makes no dead letter', async () => {
+    const asking = define('order', async (flow) => (await flow.callback('reply', { timeoutMs: minutes(1) })).token);
+    const store = Object.assign(memoryWorkflowStore(), { name: 'shared' });
+    const fleet = await testFleet(
+      { workflows: { store, definitions: [asking] } },
+      { workers: 1, workflowStore: store },
+    );
+    onTestFinished(() => fleet.close());
+    const handle = await fleet.workflows.start(asking, { id: 'A', input: null });
+    await fleet.advanceBy(seconds(1));
+    const token = (await handle.result()) as string;
+
+    const reconnect = fleet.isolateDatabase();
+    const outcome = fleet.workflows.resolve(token, 'late');
+    await fleet.advanceBy(seconds(1));
+    reconnect();
+    await fleet.advanceBy(minutes(5));
+
+    expect(await outcome).toBe('gone');
+    expect(fleet.deadLetters(events)).toEqual([]);
+  });
+
   it('a late signal reaches the next run under its id only by a redrive', async () => {
     const { fleet, start } = await signalDuringOutage({});
     await fleet.workflows.delete(order, 'A');

@@ -265,7 +265,8 @@ describe('across versions', () => {
     const bookings = new Bookings();
     const old = bookings.define({
       triggers: [onPlaced, signalOn(events, { signal: 'cancelled', ...ofType('cancelled') })],
-      run: (flow: ExtendedFlow) => flow.signal('cancelled').then(() => flow.sleep('tidy up', seconds(5))),
+      // The run must still be open when the new version reads the messages that the old worker has forwarded.
+      run: (flow: ExtendedFlow) => flow.signal('cancelled').then(() => flow.sleep('tidy up', minutes(5))),
     });
     const { fleet, statusOf } = await started(old);
     await publishAll(fleet, 'placed');
@@ -273,6 +274,7 @@ describe('across versions', () => {
       workers: 1,
     });
     await publishAll(fleet, 'cancelled');
+    await fleet.advanceBy(minutes(5));
 
     expect(await Promise.all(IDS.map(statusOf))).toEqual(IDS.map(() => 'completed'));
   });

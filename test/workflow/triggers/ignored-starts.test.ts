@@ -3,7 +3,7 @@ import { days, hours, minutes, poison, seconds, topic } from 'pulsework';
 import { DeadLetters } from 'pulsework/operations';
 import { testFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, startOn, type IdReusePolicy } from 'pulsework/workflow';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 
 const Booking = z.object({ id: z.string(), card: z.string() });
@@ -30,6 +30,7 @@ async function startShop(idReuse?: IdReusePolicy) {
   onTestFinished(() => fleet.close());
   return {
     fleet,
+    store,
     charged,
     reasons: () => fleet.deadLetters(bookings).map(({ reason }) => reason),
     book: async (id: string, card: string, messageId = `${id} by ${card}`) => {
@@ -93,6 +94,23 @@ describe('a second start message', () => {
 
     expect(reasons()).toEqual([]);
   });
+});
+
+it.each([
+  { name: 'a recent message does not read the purge record', ageMinutes: 55, reads: 0 },
+  { name: 'an old message reads the purge record', ageMinutes: 65, reads: 1 },
+])('$name', async ({ ageMinutes, reads }) => {
+  const { fleet, store, book, charged } = await startShop();
+  await fleet.scale(0);
+  await book('A', 'good');
+  await fleet.advanceBy(minutes(ageMinutes));
+  const get = vi.spyOn(store, 'get');
+
+  await fleet.scale(1);
+  await fleet.advanceBy(minutes(1));
+
+  expect(charged).toEqual(['A']);
+  expect(get.mock.calls.filter(([key]) => key.name.startsWith('pulsework/purged/'))).toHaveLength(reads);
 });
 
 describe('after a purge', () => {
