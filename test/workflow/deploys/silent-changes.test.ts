@@ -76,6 +76,19 @@ describe('an added input field', () => {
       expect(await test.result('order', 'A')).toEqual({ quoted: 100, charged: 100 });
     });
 
+    it('blocks code that has only set an attribute from the field', async () => {
+      const label: Run = (flow, { cents, fee }) => {
+        flow.setAttributes({ total: String(Number(cents) + Number(fee ?? 0)) });
+        return flow.signal('approved');
+      };
+
+      const result = resultAfterDeploy(order(label, { input: Priced }), order(label, { input: WithFee }), {
+        cents: 100,
+      });
+
+      await expect(result).rejects.toThrow('"fee" is new to this run');
+    });
+
     it('fails the rehearsal of code that would be blocked', async () => {
       const after = order(quoteAndCharge, { input: WithFee });
       expect(await rehearsed(quoting, after, { cents: 100 })).toMatchObject(fails(/"fee" is new to this run/));

@@ -105,6 +105,43 @@ describe('a message that fails its schema', () => {
     expect(order.shop.effects).toEqual(['charge', 'ship']);
   });
 
+  it('can be caught outside its scope if the run has no compensations', async () => {
+    const { statusAfter } = await startOrder(
+      workflow('order', (flow) => flow.scope('notify', () => publish(flow, 'too long')).catch(() => undefined)),
+    );
+
+    expect(await statusAfter()).toBe('completed');
+  });
+
+  it('is not sent after its correction while another mistake blocks the run', async () => {
+    class Quote {
+      readonly cents = 500;
+
+      get euros(): number {
+        return this.cents / 100;
+      }
+    }
+    const quoting =
+      (note: string, field: keyof Quote): Ending =>
+      async (flow) => {
+        const quote = await flow.step('quote', () => new Quote());
+        await publish(flow, 'first');
+        try {
+          await publish(flow, note);
+        } finally {
+          flow.setAttributes({ price: String(quote[field]) });
+        }
+      };
+    const order = await chargedOrder(quoting('too long', 'euros'));
+    await order.expectBlocked('the code read "euros"');
+
+    expect(await order.deploy(quoting('short', 'euros'))).toBe('blocked');
+    expect(order.fleet.published(notes)).toHaveLength(1);
+
+    expect(await order.deploy(quoting('short', 'cents'))).toBe('completed');
+    expect(order.fleet.published(notes).map(({ payload }) => payload)).toEqual(['first', 'short']);
+  });
+
   it('is not sent again by a retry after its correction', async () => {
     let isDown = true;
     const thenMail: Send = (flow, note) =>

@@ -108,6 +108,27 @@ it('keepFinished does not keep a cleanup that followed a join with the failed st
   await expect(retry(KEEP)).rejects.toThrow('step "unlock" has finished');
 });
 
+it('a retry keeps a cleanup that started before the failure and finished after it', async () => {
+  const { retry } = await failedOrder((flow, shop) =>
+    flow.all([shop.work(flow, 'unlock', { onCancel: 'finish', seconds: 2 }), shop.work(flow, 'ship', { failsOn: 1 })]),
+  );
+
+  expect(await retry()).toEqual(['completed', 'ship 2']);
+});
+
+it('a retry is refused if it would drop the signals that were collected after a refunded step', async () => {
+  const { test, retry } = await failedOrder(async (flow, shop) => {
+    await shop.pay(flow, 'charge');
+    await flow.collect('item', { maxItems: 1 });
+    await shop.work(flow, 'ship', { failsOn: 1 });
+  });
+  await test.signal('order', 'A', 'item', 'tea');
+  await test.advanceBy(minutes(1));
+
+  await expect(retry()).rejects.toThrow('"item" may belong to work that runs again');
+  expect(await retry(KEEP)).toEqual(['completed', 'charge 2', 'ship 2']);
+});
+
 it('a step whose answers were lost keeps its key, and a declined step gets a new one', async () => {
   const keys: string[] = [];
   const { retry } = await failedOrder((flow) => {

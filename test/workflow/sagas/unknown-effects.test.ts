@@ -1,5 +1,5 @@
 // A rollback waits at a step that may have had its effect, and a retry goes forward from there with the step's key.
-import { dependencyDown, minutes, poison, seconds } from 'pulsework';
+import { dependencyDown, minutes, poison, retry, seconds } from 'pulsework';
 import { memoryWorkflowStore, type ExtendedFlow, type ExtendedStep, type StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
@@ -131,6 +131,17 @@ describe('a rollback does not wait', () => {
 
     expect(await statusAfter(seconds(5))).toBe('cancelled');
     expect(shop.effects).toContain('undo charge');
+  });
+
+  it('at a step whose last attempt returns `retry()` after a cancellation has aborted it', async () => {
+    const { shop, handle, statusAfter } = await startShipping((flow) =>
+      flow.step('ship', (step) => hang(step).catch(() => retry('aborted')), { redelivery: { maxDeliveries: 1 } }),
+    );
+
+    await handle().cancel();
+    await statusAfter(seconds(5));
+
+    expect(shop.effects).toEqual(['charge', 'undo charge']);
   });
 
   it('if it undoes only work that followed the failure', async () => {
