@@ -127,20 +127,17 @@ describe.each(Object.entries(sqliteDrivers))('on %s', (driverName, Driver) => {
     },
   );
 
-  // The other drivers do not report whether a statement writes.
-  it.runIf(driverName === 'better-sqlite3')(
-    'code outside every handler can read on a rolled-back tx with a query that begins with WITH',
-    async () => {
-      const { database, begin } = await openShop();
-      add(database, 'a');
-      const failed = await begin();
-      await failed.rollback();
+  it('code outside every handler can read on a rolled-back tx with a query that begins with WITH', async (context) => {
+    context.skip(driverName !== 'better-sqlite3', 'only better-sqlite3 reports whether a statement writes');
+    const { database, begin } = await openShop();
+    add(database, 'a');
+    const failed = await begin();
+    await failed.rollback();
 
-      const query = failed.tx.prepare('WITH names AS (SELECT name FROM lines) SELECT name FROM names');
+    const query = failed.tx.prepare('WITH names AS (SELECT name FROM lines) SELECT name FROM names');
 
-      expect(query.all()).toEqual([{ name: 'a' }]);
-    },
-  );
+    expect(query.all()).toEqual([{ name: 'a' }]);
+  });
 
   it.for([`${INSERT} RETURNING name`, 'SELECT ?'])(
     'an unfinished iterator of "%s" ends with the rollback',
