@@ -105,7 +105,7 @@ describe('a changed result', () => {
   });
 
   const failing = (flow: ExtendedFlow) => Promise.reject(flow.failure('stop'));
-  const undo = (result: { n: number }) => result.n;
+  const undo = (result: { n: number }) => void String(result.n);
   test.each<[string, (n: number) => Code]>([
     ['step load #2', (n) => async (flow) => (await flow.step('load', () => 1)) + (await flow.step('load', () => n))],
     ['map load [1]', (n) => async (flow) => (await flow.map('load', [1, 2], (item) => Math.min(item, n)))[1]],
