@@ -23,7 +23,7 @@ import {
 } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { dashboard } from 'pulsework/dashboard';
-import { DeadLetters, rehearse } from 'pulsework/operations';
+import { DeadLetters, rehearse, type TailedMessage } from 'pulsework/operations';
 import { sqliteOutbox } from 'pulsework/sqlite';
 import { WireClient, tokenAuthentication, wire, type WireOptions } from 'pulsework/wire';
 import { Workflows, defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
@@ -674,6 +674,69 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     await start(context, handlers, { plugins: [plugin] });
     const figures = async () => (await callApi<HandlerDetail>(plugin, 'handler?handler=h')).body.subscription;
     await context.expect.poll(figures).toMatchObject({ backlog: 2, consumers: [{ unacked: 2 }], isMissing: false });
+  });
+
+  // The broker keeps repeating its first answer about the last message of a segment.
+  describe('after the broker has been asked for the last message', () => {
+    async function setUp(context: TestContext) {
+      const scalable = await newTopic().create();
+      await scalable.createQueueSubscription('s');
+      const client = connect(context);
+      const publisher = await client.publisher(scalable.name);
+      const tail = async () => {
+        const result = await runCli(['tail', scalable.name, '--no-follow', '--json'], { env: cliEnv() });
+        expect(result.code, result.stderr).toBe(0);
+        return (result.json() as TailedMessage[]).map(({ payload }) => payload);
+      };
+      await publisher.publish(bytes('first'));
+      expect(await tail()).toEqual(['first']);
+      return { scalable, client, publisher, tail };
+    }
+
+    test('tail prints the later messages, also those of a sealed segment', async (context) => {
+      const { scalable, publisher, tail } = await setUp(context);
+
+      await publisher.publish(bytes('second'));
+      expect(await tail()).toEqual(['first', 'second']);
+      await scalable.split();
+      await publisher.publish(bytes('third'));
+      expect((await tail()).toSorted()).toEqual(['first', 'second', 'third']);
+    });
+
+    test.for(['commit', 'abort'] as const)('tail ends after the %s of a transaction', async (end, context) => {
+      const { client, publisher, tail } = await setUp(context);
+
+      await publisher.publish(bytes('second'));
+      const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
+      await publisher.publish(bytes('third'), undefined, { transaction });
+      await transaction[end]();
+      expect(await tail()).toEqual(end === 'commit' ? ['first', 'second', 'third'] : ['first', 'second']);
+    });
+
+    test('a reader of new messages receives no earlier one', async (context) => {
+      const { scalable, client, publisher } = await setUp(context);
+      await publisher.publish(bytes('second'));
+
+      const reader = await client.reader({ topic: scalable.name, start: 'latest' });
+      expect(await reader.hasMessageAvailable()).toBe(false);
+      await publisher.publish(bytes('third'));
+      expect(await reader.hasMessageAvailable()).toBe(true);
+      expect(textOf((await reader.read(context.signal))!)).toBe('third');
+    });
+
+    test('a reader reaches the end only with the last message of the last batch', async (context) => {
+      const { scalable, client } = await setUp(context);
+      const batching = await client.publisher(scalable.name, { batching: {} });
+      const sent = ['second', 'third', 'fourth'];
+      const ids = await Promise.all(sent.map((text) => batching.publish(bytes(text, 'a'))));
+      expect(ids.map(({ batchIndex }) => batchIndex)).toEqual([0, 1, 2]);
+
+      const reader = await client.reader({ topic: scalable.name, start: 'earliest' });
+      const isAtEnd = await reader.noteEnd();
+      const read: string[] = [];
+      while (!isAtEnd()) read.push(textOf((await reader.read(context.signal))!));
+      expect(read).toEqual(['first', ...sent]);
+    });
   });
 
   test.for(['with', 'without'])(

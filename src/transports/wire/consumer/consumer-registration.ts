@@ -2,7 +2,7 @@
 // It ends as a whole, and the next SUBSCRIBE gets a new object.
 import type { EntryPosition } from '../../../core/message/message-id.js';
 import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
-import { isNonPersistentTopic } from '../../../core/message/topic-name.js';
+import { hasSegmentSuffix, isNonPersistentTopic } from '../../../core/message/topic-name.js';
 import type { WireContext } from '../cluster/wire-context.js';
 import type { BrokerAddress, Connection, ConsumerListener } from '../network/connection.js';
 import { connectionLostError } from '../network/server-errors.js';
@@ -304,6 +304,8 @@ export class ConsumerRegistration implements ConsumerListener {
   /** An empty subscription needs no second request for its backlog. */
   async #fetchLastMessageAndBacklog(): Promise<LastMessageIdResponse> {
     const response = await this.fetchLastMessage();
+    // See `segment-end.ts`.
+    if (hasSegmentSuffix(this.#consumed.topic)) return response;
     if (response.markDeletePosition !== undefined && markDeleteIfBacklogged(response) === undefined) {
       this.#recordBacklog(0, false);
     }

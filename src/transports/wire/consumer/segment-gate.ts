@@ -233,7 +233,7 @@ async function discardCutOffChunks(consumer: TopicConsumer, backlog: number): Pr
   const chunks = consumer.unfinishedChunks;
   if (chunks.unfinishedEntries().length < backlog) return;
   // A cumulative acknowledgement may have removed some of these entries from the backlog.
-  const { markDeletePosition: acknowledged = { ledgerId: -1, entryId: -1 } } = await consumer.fetchLastMessage();
+  const acknowledged = (await consumer.fetchMarkDeletePosition()) ?? { ledgerId: -1, entryId: -1 };
   const inBacklog = chunks.unfinishedEntries().filter((entry) => comparePositions(entry, acknowledged) > 0);
   if (inBacklog.length === backlog) chunks.discardUnfinished();
 }

@@ -5,7 +5,7 @@ import { TransportError, catchIfPromise, toError } from '../../../core/base/erro
 import type { SeekTarget } from '../../../core/client/topic-parts.js';
 import type { EntryPosition, MessageId } from '../../../core/message/message-id.js';
 import { supportsIndividualRedelivery } from '../../../core/message/subscription-spec.js';
-import { partitionOf } from '../../../core/message/topic-name.js';
+import { hasSegmentSuffix, partitionOf } from '../../../core/message/topic-name.js';
 import type { BacklogExtent } from '../../../ports/backlog-browsing.js';
 import type { TopicHold } from '../../../ports/prefetch-control.js';
 import type { SubscriptionState } from '../../../ports/transport.js';
@@ -24,10 +24,11 @@ import { ACK_TYPE_NUMBERS, PendingAcks, type AckType } from './acks/pending-acks
 import { TransactionalAcks } from './acks/transactional-acks.js';
 import type { BacklogReading } from './backlog-poller.js';
 import { ConsumerRegistrar, type RegistrarOwner } from './consumer-registrar.js';
-import type { ConsumerRegistration } from './consumer-registration.js';
+import type { ConsumedTopic, ConsumerRegistration } from './consumer-registration.js';
 import type { LastMessageIdResponse } from './dispatch/last-message.js';
 import { EntryDecodeQueue } from './entries/entry-decode-queue.js';
 import type { EntryAction, UnfinishedChunks } from './entries/entry-router.js';
+import { withEndOfSegment } from './segment-end.js';
 import type { ConsumerSpec } from './subscribe-command.js';
 
 /** Callbacks from a consumer to its subscription. */
@@ -42,6 +43,7 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   /** Full name, with its partition. */
   readonly topic: string;
   isWaitingForOlderSegments = false;
+  readonly #consumed: ConsumedTopic;
   readonly #spec: ConsumerSpec;
   readonly #owner: ConsumerOwner;
   readonly #partition: number;
@@ -61,7 +63,8 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   constructor(context: WireContext, topic: string, spec: ConsumerSpec, owner: ConsumerOwner, brokerName = topic) {
     const { clock, logger, maxDecompressedBytes, encryption } = context.options;
     const partition = partitionOf(topic);
-    const registrar = new ConsumerRegistrar({ context, spec, topic, brokerName, partition }, this);
+    this.#consumed = { context, spec, topic, brokerName, partition };
+    const registrar = new ConsumerRegistrar(this.#consumed, this);
     this.topic = topic;
     this.#spec = spec;
     this.#owner = owner;
@@ -299,23 +302,29 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
 
   /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
   async fetchLastMessage(): Promise<LastMessageIdResponse> {
+    const reported = await this.#fetchReportedLastMessage();
+    return hasSegmentSuffix(this.topic) ? withEndOfSegment(this.#consumed, reported) : reported;
+  }
+
+  /** One request, whose `last` can be outdated on a segment. */
+  async #fetchReportedLastMessage(): Promise<LastMessageIdResponse> {
     return this.checkConnected().fetchLastMessage();
   }
 
   /** Resolves when the broker has answered a request, even with an error, or the connection is known to be lost. */
   async confirmConnection(): Promise<void> {
-    const failure: unknown = await this.fetchLastMessage().catch((error: unknown) => error);
+    const failure: unknown = await this.#fetchReportedLastMessage().catch((error: unknown) => error);
     if (failure instanceof TransportError && failure.code === 'CALL_TIMED_OUT') await this.confirmConnection();
   }
 
-  /** @throws TransportError */
+  /** Only dead letter topics need `last`, and they have no segments. @throws TransportError */
   async fetchBacklogExtent(): Promise<BacklogExtent> {
-    const { last } = await this.fetchLastMessage();
+    const { last } = await this.#fetchReportedLastMessage();
     return { last, entries: await this.fetchBacklogEntryCount() };
   }
 
   async fetchMarkDeletePosition(): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined> {
-    return (await this.fetchLastMessage()).markDeletePosition;
+    return (await this.#fetchReportedLastMessage()).markDeletePosition;
   }
 
   /** The unacknowledged entries of the whole subscription. @throws TransportError */
