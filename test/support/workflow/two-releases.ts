@@ -5,6 +5,7 @@ import { FakeClock } from 'pulsework/testing';
 import * as workflow from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
 import type { Release as Commit } from '../../compat/stored-data.js';
+import { seeded } from '../seeded.js';
 import { releasedPackage } from './released-package.js';
 import { storeWith } from './store-with.js';
 
@@ -25,7 +26,9 @@ export async function twoReleases(
   const old: Release = await releasedPackage(commit);
   const clock = new FakeClock();
   const zeroMs = clock.now();
-  const broker = new EmbeddedBroker({ clock });
+  // Consistent hashing assigns keys by consumer name, which contains the process id and so differs in each run.
+  const broker = new EmbeddedBroker({ clock, keySharedConsistentHashing: false });
+  const random = seeded(1);
   const store = workflow.memoryWorkflowStore();
   await store.open();
   const runtimes = new Set<core.Runtime>();
@@ -36,7 +39,7 @@ export async function twoReleases(
   onTestFinished(() => stop(...runtimes));
   const startRuntime = async (release: Release, handlers: core.RuntimeOptions['handlers'] = []) => {
     const logger = core.consoleLogger({ level: 'silent' });
-    const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, handlers, logger });
+    const runtime = await release.Runtime.start({ transport: embedded({ broker }), clock, random, handlers, logger });
     runtimes.add(runtime);
     return runtime;
   };
