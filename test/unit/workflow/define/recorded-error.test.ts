@@ -57,6 +57,7 @@ it.each(
 it.each([
   { status: 429, response: { status: 429, data: { code: 'slow' }, headers: { 'retry-after': '3', location: '/a' } } },
   { responseHeaders: { etag: '7' } },
+  { response: { headers: { nextContinuationToken: 'p2', prevPageToken: 'p0', next_page_token: 'p2' } } },
   { headers: { 'x-ratelimit-reset': '9', 'RateLimit-Remaining': '0', 'anthropic-ratelimit-tokens-reset': '6s' } },
   { response: { headers: { 'x-ratelimit-reset-tokens': '6s', 'x-next-page-token': 'p2', 'idempotency-key': 'A-1' } } },
   { headers: ['id', 'first name'] },
