@@ -724,6 +724,34 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       expect(textOf((await reader.read(context.signal))!)).toBe('third');
     });
 
+    test.for(['open', 'aborted'])(
+      'a reader has no message available behind an %s transaction',
+      async (state, context) => {
+        const { scalable, client, publisher } = await setUp(context);
+        await publisher.publish(bytes('second'));
+        const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
+        await publisher.publish(bytes('third'), undefined, { transaction });
+        if (state === 'aborted') await transaction.abort();
+
+        const reader = await client.reader({ topic: scalable.name, start: 'earliest' });
+        const read = [await reader.read(context.signal), await reader.read(context.signal)];
+        expect(read.map((message) => textOf(message!))).toEqual(['first', 'second']);
+        expect(await reader.hasMessageAvailable()).toBe(false);
+        if (state === 'open') await transaction.abort();
+      },
+    );
+
+    test('a reader of new messages receives those of a transaction that was open at its start', async (context) => {
+      const { scalable, client, publisher } = await setUp(context);
+      const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
+      await publisher.publish(bytes('second'), undefined, { transaction });
+
+      const reader = await client.reader({ topic: scalable.name, start: 'latest' });
+      await transaction.commit();
+      await publisher.publish(bytes('third'));
+      expect(textOf((await reader.read(context.signal))!)).toBe('second');
+    });
+
     test('a reader reaches the end only with the last message of the last batch', async (context) => {
       const { scalable, client } = await setUp(context);
       const batching = await client.publisher(scalable.name, { batching: {} });

@@ -194,7 +194,7 @@ export class SegmentGate {
     const waiting = backlogs.reduce<number>((sum, backlog) => sum + (backlog ?? 0), 0);
     if (waiting === 0) return undefined;
     const { last, markDeletePosition: acknowledged = { ledgerId: -1, entryId: -1 } } =
-      await consumer.fetchLastMessage();
+      await consumer.fetchReportedLastMessage();
     const { ledgerId, entryId } = acknowledged;
     // Only within the last ledger is the next entry certain to exist.
     const message =

@@ -302,29 +302,29 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
 
   /** @throws TransportError; PulseworkError MESSAGE_ID_INVALID above 2^53-1. */
   async fetchLastMessage(): Promise<LastMessageIdResponse> {
-    const reported = await this.#fetchReportedLastMessage();
+    const reported = await this.fetchReportedLastMessage();
     return hasSegmentSuffix(this.topic) ? withEndOfSegment(this.#consumed, reported) : reported;
   }
 
   /** One request, whose `last` can be outdated on a segment. */
-  async #fetchReportedLastMessage(): Promise<LastMessageIdResponse> {
+  async fetchReportedLastMessage(): Promise<LastMessageIdResponse> {
     return this.checkConnected().fetchLastMessage();
   }
 
   /** Resolves when the broker has answered a request, even with an error, or the connection is known to be lost. */
   async confirmConnection(): Promise<void> {
-    const failure: unknown = await this.#fetchReportedLastMessage().catch((error: unknown) => error);
+    const failure: unknown = await this.fetchReportedLastMessage().catch((error: unknown) => error);
     if (failure instanceof TransportError && failure.code === 'CALL_TIMED_OUT') await this.confirmConnection();
   }
 
   /** Only dead letter topics need `last`, and they have no segments. @throws TransportError */
   async fetchBacklogExtent(): Promise<BacklogExtent> {
-    const { last } = await this.#fetchReportedLastMessage();
+    const { last } = await this.fetchReportedLastMessage();
     return { last, entries: await this.fetchBacklogEntryCount() };
   }
 
   async fetchMarkDeletePosition(): Promise<Pick<MessageId, 'ledgerId' | 'entryId'> | undefined> {
-    return (await this.#fetchReportedLastMessage()).markDeletePosition;
+    return (await this.fetchReportedLastMessage()).markDeletePosition;
   }
 
   /** The unacknowledged entries of the whole subscription. @throws TransportError */

@@ -1,6 +1,5 @@
 // A reader's position in one topic: which messages are unread, and where a new registration starts.
 import { compareMessageIds, sameEntry, type MessageId } from '../../../core/message/message-id.js';
-import { hasSegmentSuffix } from '../../../core/message/topic-name.js';
 import { EARLIEST_MESSAGE_ID } from '../consumer/dispatch/seek-position.js';
 import type { MessageIdData } from '../protocol/message-metadata.js';
 import type { InterruptedChunks } from './interrupted-chunks.js';
@@ -18,9 +17,6 @@ export const FROM_EARLIEST: ReadPosition = {};
 
 export function isUnread(message: MessageId, { id, inclusive = false }: ReadPosition): boolean {
   if (id === undefined) return true;
-  // The end of a segment may have no batch index. It then stands for the last message of its entry.
-  const isEndOfBatch = message.batchIndex < 0 && id.batchIndex >= 0 && sameEntry(message, id);
-  if (isEndOfBatch && hasSegmentSuffix(message.topic)) return inclusive || id.batchIndex < id.batchSize - 1;
   // A position without a batch index covers the whole entry.
   const order = id.batchIndex < 0 && sameEntry(message, id) ? 0 : compareMessageIds(message, id);
   return order > 0 || (order === 0 && inclusive);
