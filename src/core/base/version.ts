@@ -1,2 +1,2 @@
 /** The version in dead letters, telemetry and `--version`. `npm version` copies it from package.json. */
-export const VERSION = '1.9.0';
+export const VERSION = '2.0.0';
