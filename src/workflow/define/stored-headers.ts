@@ -5,7 +5,7 @@ const RESPONSE_FIELD = /^res(?:ponse)?(?:_?headers)?$/i;
 const CREDENTIAL_HEADER = /authorization|cookie|key|token|secret/i;
 /** These parts of a name look like a credential, but name a quota, a page or a request. */
 const HARMLESS_NAME_PART =
-  /(?<=rate-?limit.*)-tokens\b|(?:continuation|page|next|(?<!a)sync)[-_]?token|idempotency-key/gi;
+  /(?<=rate-?limit.*)-tokens\b|(?<![a-z])(?:next|prev|previous)?(?:continuation|page|next|sync)[-_]?token|idempotency-key/gi;
 /** Stripe and OpenAI put the response's headers on the error itself, and workflow code sleeps for these. */
 const DELAY_HEADER = /^retry-after(?:-ms)?$|^ratelimit$|rate-?limit.*-(?:limit|remaining|reset|used|policy)\b/i;
 /** A list with such a name is about a request, and not about the columns of a file. */

@@ -37,6 +37,7 @@ it.each(
     "a response's cookie": { response: { headers: { 'Set-Cookie': [SECRET] } } },
     "a response's token": { response: { headers: { 'X-Auth-Token': SECRET, 'x-amz-security-token': SECRET } } },
     "a response's tokens": { response: { headers: { 'x-access-tokens': SECRET, 'x-async-token': SECRET } } },
+    'a name that only ends like a page token': { response: { headers: { 'x-statuspage-token': SECRET } } },
     'a pass for a rate limit': { headers: { 'x-ratelimit-bypass': SECRET, 'x-ratelimit-reset-token': SECRET } },
     'a list of lines': { headers: [`X-Shop: ${SECRET}`] },
     'a list of pairs': { headers: Object.entries(headers) },
