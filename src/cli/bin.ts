@@ -5,6 +5,7 @@ import process from 'node:process';
 import { fileURLToPath } from 'node:url';
 import { toError } from '../core/base/errors.js';
 import { systemProcessSignals } from '../system/process-signals.js';
+import { findNodeProblem } from '../system/supported-node.js';
 import { DEV_PROGRAM_ARGUMENT, runDevProgram } from './dev-program.js';
 import { readEnvFile } from './env-file.js';
 import { EXIT } from './exit-codes.js';
@@ -14,19 +15,26 @@ import { main } from './main.js';
 import { handleProcessEvents } from './process-events.js';
 
 const { env, stdin, stdout, stderr } = process;
+const nodeProblem = findNodeProblem();
+if (nodeProblem !== undefined) await refuseToStart(nodeProblem);
+
 // A child reads .env itself, so that it sees later edits.
 const inheritedEnv = { ...env };
 try {
   const settings = await readEnvFile('.env', (message) => stderr.write(`warning: ${message}\n`));
   for (const [name, value] of Object.entries(settings)) env[name] ??= value;
 } catch (error) {
-  await new Promise((resolve) => stderr.write(`error: ${toError(error).message}\n`, resolve));
-  process.exit(EXIT.usage);
+  await refuseToStart(toError(error).message);
 }
 
 const [, , first, devProgram] = process.argv;
 if (first === DEV_PROGRAM_ARGUMENT && devProgram !== undefined) await runDevProgram(process, devProgram);
 else await runCommand(process.argv.slice(2));
+
+async function refuseToStart(message: string): Promise<never> {
+  await new Promise((resolve) => stderr.write(`error: ${message}\n`, resolve));
+  process.exit(EXIT.usage);
+}
 
 async function runCommand(commandLine: readonly string[]): Promise<never> {
   if (process.send !== undefined) {
