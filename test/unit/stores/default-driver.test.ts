@@ -1,0 +1,23 @@
+// The SQLite driver of a store that names none. Each case has its own process, because the choice lasts for a process.
+import { expect, it } from 'vitest';
+import { runProgram } from '../../support/process/run-node.js';
+
+const CASES = [
+  { name: 'node:sqlite, although both addons are installed', args: [], driver: 'node:sqlite' },
+  { name: 'an imported better-sqlite3', args: ['better-sqlite3'], driver: 'better-sqlite3' },
+  {
+    name: 'better-sqlite3 that was imported for one platform',
+    args: [`better-sqlite3/${process.platform}-${process.arch}`],
+    driver: 'better-sqlite3',
+  },
+  { name: 'an imported libsql', args: ['libsql'], driver: 'libsql' },
+  { name: 'libsql that was imported with its promise API', args: ['libsql/promise'], driver: 'libsql' },
+  { name: 'better-sqlite3 if both addons were imported', args: ['libsql', 'better-sqlite3'], driver: 'better-sqlite3' },
+  { name: 'the same after a later import', args: ['then', 'libsql'], driver: 'node:sqlite node:sqlite' },
+];
+
+it.for(CASES)('the default driver is $name', async ({ args, driver }) => {
+  const run = await runProgram('test/support/process/default-driver-program.ts', { args });
+
+  expect(run).toEqual({ stdout: `${driver}\n`, stderr: '', exit: 0 });
+});
