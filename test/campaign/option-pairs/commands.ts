@@ -156,7 +156,7 @@ export const throughProcesses: EntryPoint = async (given) => {
     splitting: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
     keepNames: true,
   });

@@ -32,7 +32,7 @@ function build({ source }: Round, edits: readonly Edit[], world: World): Pulsewo
     text = text.replaceAll(from, () => to);
   }
   const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
-  const { code } = transformSync(text, { loader: 'ts', format: 'cjs', target: 'node20', tsconfigRaw });
+  const { code } = transformSync(text, { loader: 'ts', format: 'cjs', target: 'node26', tsconfigRaw });
   const module = {} as { exports: { release(world: World): PulseworkConfig } };
   Reflect.apply(compileFunction(code, ['module', 'require']), undefined, [module, (name: string) => MODULES[name]]);
   const config = module.exports.release(world);

@@ -50,7 +50,7 @@ async function bundle(path: string, outfile: string, tsconfig: string): Promise<
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
     plugins: PACKAGE_UNDER_TEST === undefined ? [] : [importFrom(PACKAGE_UNDER_TEST)],
     // Names of error classes are printed, and two classes may have one name.

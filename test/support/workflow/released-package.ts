@@ -47,7 +47,7 @@ export async function withReleasedBundle<T>(
       bundle: true,
       platform: 'node',
       format: 'esm',
-      target: 'node20',
+      target: 'node26',
       packages: 'external',
       keepNames: true,
     });

@@ -1,7 +1,7 @@
 // The errors of deactivation hooks, when the handlers' container is emptied.
 import { Container } from 'inversify';
 import { expect, it } from 'vitest';
-import { unbindEach } from '../../../decorators/inversify-versions.js';
+import { unbindEach } from '../../../decorators/inversify-containers.js';
 
 it.each([
   ['a failed hook is reported with its own error', ['db'], 'db is busy'],

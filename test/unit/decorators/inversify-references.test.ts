@@ -9,7 +9,7 @@ import { testRuntime } from 'pulsework/testing';
 import { WorkflowsRef, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { createChildContainer } from '../../../decorators/inversify-versions.js';
+import { createChildContainer } from '../../../decorators/inversify-containers.js';
 
 @injectable()
 class Controller {

@@ -178,11 +178,8 @@ it('flow.publish keeps the value that a reused instance had at the call', async 
   ]);
 });
 
-const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
-
-it('flow.publish keeps a value of JSON.rawJSON', async (context) => {
-  context.skip(rawJSON === undefined, 'Node 20 has no JSON.rawJSON');
-  const run = await play((flow) => flow.publish(invoices, { total: rawJSON!('1.10') }));
+it('flow.publish keeps a value of JSON.rawJSON', async () => {
+  const run = await play((flow) => flow.publish(invoices, { total: JSON.rawJSON('1.10') }));
   await run.at(1);
 
   expect(run.fleet.published(topic('invoices', { codec: textCodec }))).toMatchObject([{ payload: '{"total":1.10}' }]);
