@@ -1,5 +1,5 @@
 // Registers schemas, assigns their versions and answers schema requests.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { EmbeddedBroker } from '../broker/embedded-broker.js';
 import { TransportError } from '../core/base/errors.js';
 import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
@@ -51,12 +51,9 @@ export function registerSchema(broker: EmbeddedBroker, topic: string, data: Sche
  * a broker without a store restarts.
  */
 export function schemaVersionOf(schema: SchemaInfo): Buffer {
-  let version = versionCacheBySchema.get(schema);
-  if (version === undefined) {
-    version = createHash('sha256').update(schemaIdentity(schema)).digest().subarray(0, 8).fill(0, 0, 2);
-    versionCacheBySchema.set(schema, version);
-  }
-  return version;
+  return versionCacheBySchema.getOrInsertComputed(schema, () =>
+    hash('sha256', schemaIdentity(schema), 'buffer').subarray(0, 8).fill(0, 0, 2),
+  );
 }
 
 export function schemaWithVersion(known: readonly SchemaInfo[], version: Uint8Array): SchemaInfo | undefined {

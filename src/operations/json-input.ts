@@ -46,8 +46,7 @@ export function parseJsonInput(text: string): unknown {
 
 /** Reads a whole text file. @throws InputError */
 export async function readAllText(source: ByteSource): Promise<string> {
-  const lines: string[] = [];
-  for await (const line of readLines(source)) lines.push(line);
+  const lines = await Array.fromAsync(readLines(source));
   return lines.join('\n');
 }
 

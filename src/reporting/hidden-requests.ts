@@ -148,9 +148,7 @@ function emptyCopyOf(original: object): object {
     },
   });
   if (!isError(original)) return Object.create(prototype) as object;
-  const copy = copyByError.get(original) ?? (Object.setPrototypeOf(new Error(), prototype) as object);
-  copyByError.set(original, copy);
-  return copy;
+  return copyByError.getOrInsertComputed(original, () => Object.setPrototypeOf(new Error(), prototype) as object);
 }
 
 function jsonOf(value: object): unknown {

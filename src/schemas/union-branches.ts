@@ -99,9 +99,9 @@ export function declaresPath(declared: AvroType, paths: PathTree): boolean {
   const types = typesOfPart([declared], key);
   if (children === undefined || types.length === 0) return types.length > 0;
   const cache = (paths.isDeclaredBy ??= new Map<AvroType, boolean>());
-  const isDeclared = cache.get(declared) ?? types.some((type) => children.some((child) => declaresPath(type, child)));
-  cache.set(declared, isDeclared);
-  return isDeclared;
+  return cache.getOrInsertComputed(declared, () =>
+    types.some((type) => children.some((child) => declaresPath(type, child))),
+  );
 }
 
 /** The types that a field or item can have in a value of one of these types. */

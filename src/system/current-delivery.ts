@@ -1,4 +1,4 @@
-// Tracks the current delivery. Opt-in, because AsyncLocalStorage slows all promises once it is used.
+// Tracks the current delivery. Opt-in, because entering an async context costs time for each message.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Delivery } from '../core/handler/delivery.js';
 

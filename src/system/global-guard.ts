@@ -1,5 +1,5 @@
 // Wraps the time, random, timer and fetch globals to report their use in workflow code. AsyncLocalStorage limits
-// reports to that code, but slows all promises slightly after the first call to `runWithDetection`.
+// reports to that code.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import nodeCrypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';

@@ -39,8 +39,7 @@ export class ChunkOwners {
   }
 
   queueChunk(consumer: BrokerConsumer, position: number): void {
-    const waiting = this.#waitingChunksByConsumer.get(consumer) ?? new PositionSet();
-    this.#waitingChunksByConsumer.set(consumer, waiting);
+    const waiting = this.#waitingChunksByConsumer.getOrInsertComputed(consumer, () => new PositionSet());
     if (waiting.add(position)) this.#waitingChunkCount += 1;
   }
 

@@ -22,8 +22,7 @@ export class RetryingHashes {
   add(position: number, slot: number): void {
     if (this.#slotByPosition.has(position)) return;
     this.#slotByPosition.set(position, slot);
-    const positions = this.#failedPositionsBySlot.get(slot) ?? new MinHeap();
-    this.#failedPositionsBySlot.set(slot, positions);
+    const positions = this.#failedPositionsBySlot.getOrInsertComputed(slot, () => new MinHeap());
     positions.push(position, position);
   }
 

@@ -70,8 +70,10 @@ export class SchemaRecords {
   }
 
   async #write(record: SchemaRecord): Promise<void> {
-    const path = this.#pathByTopic.get(record.topic) ?? `${PATH_PREFIX}${(this.#lastRecordNumber += 1)}`;
-    this.#pathByTopic.set(record.topic, path);
+    const path = this.#pathByTopic.getOrInsertComputed(
+      record.topic,
+      () => `${PATH_PREFIX}${(this.#lastRecordNumber += 1)}`,
+    );
     if (record.versions.length > 0) await this.#store.put(path, encodeRecord(record));
     else {
       await this.#store.delete(path);

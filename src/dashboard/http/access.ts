@@ -1,5 +1,5 @@
 // Decides which requests the dashboard accepts: the Host, Origin and token checks.
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { hash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import type { DashboardOptions } from '../dashboard-options.js';
@@ -20,7 +20,7 @@ export class AccessControl {
   constructor(token: string | false, { publicUrl, host }: DashboardOptions) {
     const url = publicUrl === undefined ? undefined : new URL(publicUrl);
     this.publicPathPrefix = url?.pathname.replace(/\/$/, '') ?? '';
-    this.#tokenHash = token === false ? undefined : hash(token);
+    this.#tokenHash = token === false ? undefined : digestOf(token);
     this.#publicOrigin = url?.origin;
     this.#allowedHostNames = ['localhost', host?.toLowerCase(), url?.hostname];
   }
@@ -50,12 +50,12 @@ export class AccessControl {
     if (!isOwnOrigin || site === 'cross-site' || site === 'same-site') {
       throw new HttpError(403, `the request came from another origin; ${remedy}`);
     }
-    if (this.#tokenHash !== undefined && !timingSafeEqual(hash(String(token)), this.#tokenHash)) {
+    if (this.#tokenHash !== undefined && !timingSafeEqual(digestOf(String(token)), this.#tokenHash)) {
       throw new HttpError(401, 'the token is missing or wrong');
     }
   }
 }
 
-function hash(token: string): Buffer {
-  return createHash('sha256').update(token).digest();
+function digestOf(token: string): Buffer {
+  return hash('sha256', token, 'buffer');
 }

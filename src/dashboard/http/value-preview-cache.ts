@@ -1,5 +1,5 @@
 // Remembers the previews of large values. Redacting a megabyte at every poll would slow the worker.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { serialize } from 'node:v8';
 import type { LRUCache } from 'lru-cache';
 import { countedCache } from '../../core/base/bounded.js';
@@ -30,7 +30,7 @@ export class ValuePreviewCache {
 /** Undefined for a value that V8 cannot serialize, such as one that contains a function. */
 function hashValue(value: unknown): string | undefined {
   try {
-    return createHash('sha256').update(serialize(value)).digest('base64');
+    return hash('sha256', serialize(value), 'base64');
   } catch {
     return undefined;
   }

@@ -133,8 +133,7 @@ export class LetterPayloadCodec {
     }
     // A `protobuf` schema, unlike `protobuf-native`, does not describe the encoding.
     if (schema.type === 'protobuf' && declared !== undefined && !isAutoCodec(declared)) return declared;
-    const auto = this.#autoCodecByDeclared.get(declared) ?? withUnionsOf(declared, this.#autoCodec);
-    this.#autoCodecByDeclared.set(declared, auto);
+    const auto = this.#autoCodecByDeclared.getOrInsertComputed(declared, () => withUnionsOf(declared, this.#autoCodec));
     return auto.codecFor(schema);
   }
 }

@@ -110,9 +110,7 @@ export class LetterRemovalSweep {
   }
 
   #rangesOf({ cursor }: EntryCopy): AckRangeCounter {
-    const ranges = this.#rangesByCursor.get(cursor) ?? new AckRangeCounter();
-    this.#rangesByCursor.set(cursor, ranges);
-    return ranges;
+    return this.#rangesByCursor.getOrInsertComputed(cursor, () => new AckRangeCounter());
   }
 
   async #prepareTaskOrSkip({ letter, cursor }: HeldLetter, entry: BacklogEntry): Promise<LetterTask | undefined> {

@@ -48,10 +48,10 @@ export class TopicDirectory {
   async has(topic: string): Promise<boolean> {
     if ((await this.#namesOf(withoutPartition(topic))).length > 0) return true;
     // The broker's list omits scalable topics.
-    const isScalable =
-      this.#isScalableByTopic.get(topic) ?? this.#transport.hasScalableTopic?.(topic) ?? Promise.resolve(false);
-    this.#isScalableByTopic.set(topic, isScalable);
-    return isScalable;
+    return this.#isScalableByTopic.getOrInsertComputed(
+      topic,
+      () => this.#transport.hasScalableTopic?.(topic) ?? Promise.resolve(false),
+    );
   }
 
   /** For a topic that the application does not use, on which `provision` grants nothing. Undefined if the role may not ask. */

@@ -200,8 +200,6 @@ export class PolicyReader {
   }
 
   #get(path: string): Promise<unknown> {
-    const response = this.#responseByPath.get(path) ?? this.#inspector.adminRequest(path);
-    this.#responseByPath.set(path, response);
-    return response;
+    return this.#responseByPath.getOrInsertComputed(path, () => this.#inspector.adminRequest(path));
   }
 }

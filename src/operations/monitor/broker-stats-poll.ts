@@ -144,11 +144,9 @@ export class BrokerStatsPoll {
   }
 
   async #readStatsOfAllTopics(spec: SubscriptionSpec, read: TopicStatsReader): Promise<TopicStatsSample[]> {
-    return mapAndAwaitAll(await listSubscribedTopics(spec, this.#topicDirectory), (topic) => {
-      const reading = this.#statsRequestByTopic.get(topic) ?? this.#readTopicStats(topic, read);
-      this.#statsRequestByTopic.set(topic, reading);
-      return reading;
-    });
+    return mapAndAwaitAll(await listSubscribedTopics(spec, this.#topicDirectory), (topic) =>
+      this.#statsRequestByTopic.getOrInsertComputed(topic, () => this.#readTopicStats(topic, read)),
+    );
   }
 
   async #readTopicStats(topic: string, read: TopicStatsReader): Promise<TopicStatsSample> {

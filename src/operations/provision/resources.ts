@@ -73,13 +73,12 @@ export async function neededResources(
   const topics = new Map<string, NeededTopic>();
   for (const use of uses) {
     const topic = withoutPartition(use.topic);
-    const needed: NeededTopic = topics.get(topic) ?? {
+    const needed: NeededTopic = topics.getOrInsertComputed(topic, () => ({
       topic,
       partitions: undefined,
       subscriptions: new Map(),
       actions: new Set(),
-    };
-    topics.set(topic, needed);
+    }));
     needed.partitions = partitionCountFor(use, needed.partitions, options);
     for (const action of requiredActionsOf(use)) needed.actions.add(action);
     if (use.subscription === undefined || isNonPersistentTopic(topic)) continue;

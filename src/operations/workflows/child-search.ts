@@ -57,8 +57,7 @@ export class ChildSearch {
   }
 
   async #listedChildrenOf({ name, id }: WorkflowKey): Promise<readonly WorkflowKey[]> {
-    const listing = this.#listingByParentName.get(name) ?? this.#listChildren(name);
-    this.#listingByParentName.set(name, listing);
+    const listing = this.#listingByParentName.getOrInsertComputed(name, () => this.#listChildren(name));
     return (await listing).get(id) ?? [];
   }
 

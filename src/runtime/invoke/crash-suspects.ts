@@ -118,7 +118,5 @@ const gatesByStore = new WeakMap<AttemptStore, CrashIsolationGate>();
 
 /** The gate of all runtimes of this process that write their attempts to `store`. */
 export function crashIsolationGateOf(store: AttemptStore): CrashIsolationGate {
-  let gate = gatesByStore.get(store);
-  if (gate === undefined) gatesByStore.set(store, (gate = new CrashIsolationGate()));
-  return gate;
+  return gatesByStore.getOrInsertComputed(store, () => new CrashIsolationGate());
 }

@@ -12,8 +12,6 @@ export class RuleMatches {
 
   /** A class can have its own `instanceof`, which may throw. It therefore runs only once a search reaches that class. */
   has(errorClass: ErrorClass): boolean {
-    const isMatch = this.#isMatchByClass.get(errorClass) ?? hasErrorClass(this.error, errorClass);
-    this.#isMatchByClass.set(errorClass, isMatch);
-    return isMatch;
+    return this.#isMatchByClass.getOrInsertComputed(errorClass, () => hasErrorClass(this.error, errorClass));
   }
 }

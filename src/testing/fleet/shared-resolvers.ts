@@ -12,8 +12,7 @@ export function shareResolver(
   processClock: CrashableClock,
 ): HandlerResolver | undefined {
   if (typeof resolver !== 'object') return resolver;
-  const users = usersByResolver.get(resolver) ?? new Set();
-  usersByResolver.set(resolver, users);
+  const users = usersByResolver.getOrInsertComputed(resolver, () => new Set());
   return interceptMethods(resolver, (method, call) => {
     users.add(processClock);
     if (method !== 'close') return call();

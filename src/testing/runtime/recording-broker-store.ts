@@ -72,8 +72,7 @@ export class RecordingBrokerStore implements BrokerStore {
 
   #recordMessage(partition: string, { payload, key, schema, properties }: EncodedMessage): void {
     const topic = withoutPartition(partition);
-    const messages = this.#messagesByTopic.get(topic) ?? [];
-    this.#messagesByTopic.set(topic, messages);
+    const messages = this.#messagesByTopic.getOrInsertComputed(topic, () => []);
     messages.push({ payload, key, schema, properties, storageOrder: this.#storedCount++ });
   }
 

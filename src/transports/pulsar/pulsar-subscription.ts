@@ -114,7 +114,7 @@ export class PulsarSubscription extends MultiTopicSubscription {
     const topics = new Set((await Promise.all(spec.topics.map(partitionsOf))).flat());
     const prefetch = spec.adaptivePrefetch === true ? Math.min(spec.prefetch, MAX_DEFAULT_PREFETCH) : spec.prefetch;
     const queueSize = Math.min(Math.max(1, Math.floor(prefetch / topics.size)), MAX_INT32);
-    const added = [...topics].filter((topic) => !this.channels.has(topic));
+    const added = [...topics.difference(this.channels)];
     const links = await openAllOrNone(
       added.map((topic) => ConsumerLink.open(topic, spec, queueSize, { official, owner: this.#linkOwner })),
     );

@@ -43,7 +43,7 @@ export function reviseEntries(entries: readonly PresenceEntry[], reader: Presenc
     return isDue ? { ...entry, changedMs: nowMs, unanswered: unanswered + 1 } : entry;
   };
   const stored = new Set(entries.map(({ trait }) => trait));
-  const revised = [...entries.map(revise), ...[...ownTraits].filter((trait) => !stored.has(trait)).map(answer)];
+  const revised = [...entries.map(revise), ...[...ownTraits.difference(stored)].map(answer)];
   if (revised.every((entry, index) => entry === entries[index])) return entries;
   return revised.filter(({ unanswered }) => unanswered <= MAX_UNANSWERED_QUESTIONS);
 }

@@ -83,9 +83,7 @@ function isForAnotherItem(role: ItemRole, { inputHash, objectHash }: EntryOfKind
 }
 
 function objectHashesOf(items: readonly unknown[]): ReadonlySet<string | undefined> {
-  const hashes = objectHashesByList.get(items) ?? new Set(items.map(objectHashOf));
-  objectHashesByList.set(items, hashes);
-  return hashes;
+  return objectHashesByList.getOrInsertComputed(items, () => new Set(items.map(objectHashOf)));
 }
 
 /** Returns undefined for a string, a number, and an item that is not plain data, such as a function. */

@@ -131,9 +131,7 @@ export class StepEffectStores {
   }
 
   #open(given: Store): Promise<Store> {
-    const opened = this.#opened.get(given) ?? this.#openAndPurge(this.#options.connect?.(given) ?? given);
-    this.#opened.set(given, opened);
-    return opened;
+    return this.#opened.getOrInsertComputed(given, () => this.#openAndPurge(this.#options.connect?.(given) ?? given));
   }
 
   async #openAndPurge(store: Store): Promise<Store> {
@@ -148,8 +146,6 @@ export class StepEffectStores {
     const database = databaseOf(store);
     if (database?.poolSize === undefined) return undefined;
     const slotCount = Math.max(1, Math.floor(database.poolSize / 2));
-    const share = this.#shareByPool.get(database.pool) ?? new Semaphore(slotCount);
-    this.#shareByPool.set(database.pool, share);
-    return share;
+    return this.#shareByPool.getOrInsertComputed(database.pool, () => new Semaphore(slotCount));
   }
 }

@@ -38,9 +38,7 @@ export function shapeOf(schema: StandardSchemaV1): object | undefined {
 }
 
 export function fieldsOfSchema(schema: StandardSchemaV1): SchemaFields {
-  const fields = fieldsBySchema.get(schema) ?? readFields(schema);
-  fieldsBySchema.set(schema, fields);
-  return fields;
+  return fieldsBySchema.getOrInsertComputed(schema, () => readFields(schema));
 }
 
 function readFields(schema: StandardSchemaV1): SchemaFields {

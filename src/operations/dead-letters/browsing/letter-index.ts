@@ -1,5 +1,5 @@
 // The groups and summaries of the letters in one queue.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { LetterGrouper } from '../letter-grouper.js';
 import { searchedFields } from '../query.js';
 import type { StoredLetter } from '../stored-letter.js';
@@ -78,10 +78,7 @@ export class LetterIndex {
     if (known !== undefined) return known;
     const { topic, handler, cause, fingerprint } = group;
     const label = {
-      id: createHash('sha256')
-        .update(JSON.stringify([topic, handler, cause, fingerprint]))
-        .digest('hex')
-        .slice(0, 16),
+      id: hash('sha256', JSON.stringify([topic, handler, cause, fingerprint]), 'hex').slice(0, 16),
       handler: handler?.slice(0, MAX_HANDLER_NAME_LENGTH),
       cause: letter.redactAndTruncate(cause),
       fingerprint: letter.redactAndTruncate(letter.redactedFingerprint),

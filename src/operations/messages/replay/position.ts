@@ -59,9 +59,7 @@ export class ReplayPosition {
 
   #progressOf({ topic }: MessageId): PartitionProgress {
     const name = checksumOf(topic);
-    const progress = this.#partitions.get(name) ?? { lastFinished: undefined, unfinished: new Set() };
-    this.#partitions.set(name, progress);
-    return progress;
+    return this.#partitions.getOrInsertComputed(name, () => ({ lastFinished: undefined, unfinished: new Set() }));
   }
 }
 

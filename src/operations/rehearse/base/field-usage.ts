@@ -70,12 +70,11 @@ export class FieldUsage {
     if (!isPlainData(value) || Object.keys(fields).length === 0) return;
     const result = isPlainData(output) ? output : {};
     if (Array.isArray(value)) return value.forEach((item, index) => this.#visit(fields, item, result[index], prefix));
-    const level = this.#levelByFields.get(fields) ?? {
+    const level = this.#levelByFields.getOrInsertComputed(fields, () => ({
       prefix,
       absent: new Set(Object.keys(fields)),
       ignored: new Set(),
-    };
-    this.#levelByFields.set(fields, level);
+    }));
     for (const [name, part] of Object.entries(value)) {
       const inner = Object.hasOwn(fields, name) ? fields[name] : undefined;
       // The schema itself may move an old field to its new name.

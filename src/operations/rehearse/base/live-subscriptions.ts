@@ -88,9 +88,7 @@ export async function readLiveSubscriptions(inspection: Inspection): Promise<Liv
   const byKey = new Map<string, LiveSubscription>();
   const entryOf = (topic: string, subscription: string): LiveSubscription => {
     const key = JSON.stringify([topic, subscription]);
-    const entry = byKey.get(key) ?? { topic, subscription, backlog: undefined, consumers: [] };
-    byKey.set(key, entry);
-    return entry;
+    return byKey.getOrInsertComputed(key, () => ({ topic, subscription, backlog: undefined, consumers: [] }));
   };
   const reportedNames = new Map<LiveConsumer, string>();
   const workerByReport = new Map<WorkerReport, string>();

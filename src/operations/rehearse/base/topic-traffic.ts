@@ -16,9 +16,7 @@ export class TopicTraffic {
 
   /** Whether the topic retains a recent message. Undefined if it cannot be read. */
   has(topic: string): Promise<boolean | undefined> {
-    const answer = this.#answers.get(topic) ?? this.#read(topic).catch(() => undefined);
-    this.#answers.set(topic, answer);
-    return answer;
+    return this.#answers.getOrInsertComputed(topic, () => this.#read(topic).catch(() => undefined));
   }
 
   async #read(topic: string): Promise<boolean> {

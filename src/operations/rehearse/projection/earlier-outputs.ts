@@ -54,8 +54,7 @@ export class SentMessages {
   async #find({ name, codec }: Topic<never>, messageId: string): Promise<SentValue | undefined> {
     const { start, signal } = this.#inspection;
     const topic = start.fullName(name);
-    const reading = this.#messagesByTopic.get(topic) ?? this.#read(topic);
-    this.#messagesByTopic.set(topic, reading);
+    const reading = this.#messagesByTopic.getOrInsertComputed(topic, () => this.#read(topic));
     const message = (await reading).get(messageId);
     if (message === undefined || message.unreadable !== undefined) return undefined;
     const schema = codec.pulsar === undefined ? undefined : await this.#schemas.schemaOfMessage(message);

@@ -33,8 +33,7 @@ export async function findWaitingRisks(
     const { execution } = await replayer.replay(run);
     for (const { source, schema, value, parsed } of storedValuesOf(execution, run)) {
       const checked = await validateStoredValue(schema, value);
-      const entry = bySource.get(source) ?? { usage: new FieldUsage(), ids: new Set() };
-      bySource.set(source, entry);
+      const entry = bySource.getOrInsertComputed(source, () => ({ usage: new FieldUsage(), ids: new Set() }));
       entry.ids.add(id);
       if (!('value' in checked)) continue;
       entry.usage.add(schema, fromStoredValue(value), checked.value);

@@ -1,5 +1,5 @@
 // Runs a statement under advisory locks. READ COMMITTED lets it see the commits that were made while it waited for them.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { PipelinedStatement } from './pipeline.js';
 import type { PostgresResult } from './postgres-client.js';
 import {
@@ -66,6 +66,6 @@ export function beginWithLocksSql(schema: string, names: readonly string[], sett
 function lockKeysOf(schema: string, names: readonly string[]): string {
   const keys = names
     .toSorted()
-    .map((name) => createHash('sha256').update(`pulsework workflow of ${schema} ${name}`).digest().readBigInt64BE());
+    .map((name) => hash('sha256', `pulsework workflow of ${schema} ${name}`, 'buffer').readBigInt64BE());
   return `{${keys.join()}}`;
 }

@@ -1,5 +1,5 @@
 // Runs SQL as named prepared statements of `pg`, so that a connection does not parse and plan it for every call.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { toError } from '../../../core/base/errors.js';
 import type { Clock } from '../../../ports/clock.js';
 import { hasDriverQuery } from './pg-driver.js';
@@ -168,8 +168,7 @@ export class PreparedStatements {
 
   /** A name always stands for the same SQL, even if another process prepared it. */
   #statementNameFor(text: string): string {
-    const name =
-      this.#statementNameBySql.get(text) ?? `pulsework_${createHash('sha256').update(text).digest('base64url')}`;
+    const name = this.#statementNameBySql.get(text) ?? `pulsework_${hash('sha256', text, 'base64url')}`;
     this.#statementNameBySql.set(text, name);
     return name;
   }

@@ -16,7 +16,7 @@
 //
 // A silent transaction can stay open for hours. The leader then withdraws its offer, so that new writers notify, and
 // polls less often for that transaction alone.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { Alarm, type Timers } from '../../../core/base/timers.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
 import { PERMISSION_DENIED, sqlState } from '../database/postgres-errors.js';
@@ -34,7 +34,7 @@ const MAX_POLL_PAUSE_MS = 100;
 
 /** The key of a lock. Releases that run together must agree on it. @param lock an SQL expression for its number */
 export function outboxLockKeySql(schema: string, lock: string): string {
-  const base = createHash('sha256').update(`pulsework polls the outbox of ${schema}`).digest().readBigInt64BE();
+  const base = hash('sha256', `pulsework polls the outbox of ${schema}`, 'buffer').readBigInt64BE();
   return `('${base}'::bigint # ${lock})`;
 }
 

@@ -1,5 +1,5 @@
 // SQL for the outbox tables.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { PENDING_ROW_COUNT_LIMIT, type OutboxRecord } from '../../../core/records/outbox-record.js';
 import { toStorableText } from '../../../core/records/stored-text.js';
 import { noOpenTransactionError } from '../../../ports/outbox-errors.js';
@@ -55,7 +55,7 @@ export class OutboxStatements {
   constructor(schema: string, isNotifyEnabled: boolean, usesSleepLocks: boolean = false) {
     const outbox = `${quoteIdentifier(schema)}.outbox`;
     const relay = `${quoteIdentifier(schema)}.outbox_relay`;
-    this.notifyChannel = `pulsework_${createHash('sha256').update(schema).digest('hex').slice(0, 32)}`;
+    this.notifyChannel = `pulsework_${hash('sha256', schema, 'hex').slice(0, 32)}`;
     // Prisma cannot read a column of type `void`.
     const notify = `pg_notify('${this.notifyChannel}', '')::text`;
     const withNews = (statement: string, news: string): string =>

@@ -80,8 +80,8 @@ export class NotificationListener {
 
   /** Without changes, this is only a heartbeat. */
   async #sendChanges(): Promise<void> {
-    const added = [...this.#wanted].filter((each) => !this.#active.has(each));
-    const removed = [...this.#active].filter((each) => !this.#wanted.has(each));
+    const added = [...this.#wanted.difference(this.#active)];
+    const removed = [...this.#active.difference(this.#wanted)];
     // LISTEN takes effect at its commit and a lock at once, so a sender must not see the lock before that commit.
     const statements = [
       ...added.map(({ channel, lockSql }) => `BEGIN; LISTEN ${channel}; COMMIT; ${lockSql};`),

@@ -1,6 +1,6 @@
 // Wakes one worker with NOTIFY. A worker listens on a channel of its own, and holds an advisory lock for each of its
 // workflow types. Senders find the workers by those locks, and check the lock again when they send.
-import { createHash, randomInt } from 'node:crypto';
+import { hash, randomInt } from 'node:crypto';
 import { seconds } from '../../../core/base/options.js';
 import { endsWithin } from '../../../core/base/waits.js';
 import type { WakeUpChannel } from '../../../ports/wake-up-channel.js';
@@ -166,8 +166,11 @@ export class WorkerWakeUps implements WakeUpChannel {
   /** Never waits for the list, so the first wake-up of a type goes through the broker. */
   #workersOf(name: string): WorkerList {
     if (this.#listByName.size > MAX_REMEMBERED_TYPES) this.#listByName.clear();
-    const list = this.#listByName.get(name) ?? { lock: this.#lockOf(name), workers: [], nextReadMs: -Infinity };
-    this.#listByName.set(name, list);
+    const list = this.#listByName.getOrInsertComputed(name, () => ({
+      lock: this.#lockOf(name),
+      workers: [],
+      nextReadMs: -Infinity,
+    }));
     if (this.#database.clock.elapsedMs() >= list.nextReadMs) void this.#readWorkers(list);
     return list;
   }
@@ -192,5 +195,5 @@ function payloadOf({ name, id }: WorkflowKey): string {
 
 /** Fits a PostgreSQL integer, and is not negative. */
 function hashOf(text: string): number {
-  return createHash('sha256').update(text).digest().readUInt32BE() >>> 1;
+  return hash('sha256', text, 'buffer').readUInt32BE() >>> 1;
 }

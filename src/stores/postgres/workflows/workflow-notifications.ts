@@ -2,7 +2,7 @@
 //
 // PostgreSQL serializes the commits of transactions that notify, so a notification follows the write in a transaction of
 // its own, which flushes nothing. Listeners share an advisory lock, from which a sender learns whether anybody waits.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { seconds } from '../../../core/base/options.js';
 import { PollingLoop } from '../../../core/base/timers.js';
 import type { ChangeChannel } from '../../../ports/workflow-changes.js';
@@ -42,16 +42,16 @@ export class WorkflowNotifications implements ChangeChannel {
   #isOpen = false;
 
   constructor(database: PostgresDatabase, schema: string, listener: NotificationListener, onReport: OnReport) {
-    const hash = createHash('sha256').update(`pulsework workflow changes of ${schema}`).digest();
+    const digest = hash('sha256', `pulsework workflow changes of ${schema}`, 'buffer');
     this.#database = database;
     this.#onReport = onReport;
     this.#listener = listener;
-    this.#lock = String(hash.readBigInt64BE());
+    this.#lock = String(digest.readBigInt64BE());
     // A write that has lost its lease ends nothing.
     this.#notifyIfEndedSql = `${NOTIFY_SQL}
       AND (SELECT ended_ms FROM ${quoteIdentifier(schema)}.workflow WHERE key = $4) IS NOT NULL`;
     this.#subscription = {
-      channel: `pulsework_${hash.toString('hex', 0, 16)}`,
+      channel: `pulsework_${digest.toString('hex', 0, 16)}`,
       lockSql: `SELECT pg_advisory_lock_shared('${this.#lock}'::bigint)`,
       unlockSql: `SELECT pg_advisory_unlock_shared('${this.#lock}'::bigint)`,
       onPayload: (reports) => this.#receive(reports as Report[]),

@@ -77,8 +77,7 @@ export class Lookup {
   }
 
   #requestWithSemaphore(connection: Connection, request: () => Promise<Command>): Promise<Command> {
-    const limit = this.#concurrencyLimits.get(connection) ?? new Semaphore(MAX_CONCURRENT_LOOKUPS);
-    this.#concurrencyLimits.set(connection, limit);
+    const limit = this.#concurrencyLimits.getOrInsertComputed(connection, () => new Semaphore(MAX_CONCURRENT_LOOKUPS));
     return limit.run(request);
   }
 

@@ -179,7 +179,7 @@ export class TopicListWatcher implements TopicListListener {
   /** Always filters locally, because the broker ignores a pattern that is too long. */
   #setMatchingTopics(listed: readonly string[]): void {
     const topics = new Set(listed.filter((topic) => this.#pattern.matches(topic)));
-    const same = topics.size === this.#topics.size && [...topics].every((topic) => this.#topics.has(topic));
+    const same = topics.size === this.#topics.size && topics.isSubsetOf(this.#topics);
     this.#topics = topics;
     if (!same && this.#isOpen && !this.#closed) this.#onTopicsChanged(topics);
   }

@@ -113,7 +113,7 @@ export class TopicConsumers {
     const subscribed = new Set(this.all().map(({ topic }) => withoutPartition(topic)));
     const obsolete = this.all().filter(({ topic }) => !wanted.has(topic));
     await Promise.all(obsolete.map((consumer) => this.#remove(consumer)));
-    const added = [...wanted].filter((topic) => !this.#byTopic.has(topic));
+    const added = [...wanted.difference(this.#byTopic)];
     if (added.length > 0 && this.#consecutiveFailureCount === 0 && !this.#closed) {
       this.#deps.stall.set(new Error(`${this.#deps.logLabel}: the broker has not accepted a consumer on a new topic`));
     }

@@ -267,8 +267,7 @@ export class Connection {
   requestAck(body: Omit<CommandBody<'ACK'>, 'requestId'>, about: string): Promise<Command> {
     if (this.#closeReason !== undefined) return Promise.reject(asTransient(this.#closeReason));
     const requestId = this.#requests.nextId();
-    // A transaction sends one for each entry, and Node 20 takes microseconds to add a field after a spread.
-    const frame = encodeCommand('ACK', Object.assign({}, body, { requestId }));
+    const frame = encodeCommand('ACK', { ...body, requestId });
     return this.#sendRequest(frame, requestId, `ACK on ${about}`);
   }
 
