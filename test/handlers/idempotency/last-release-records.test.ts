@@ -1,11 +1,12 @@
 // Workers of this release and of the last one share their idempotency records, through a deploy and a rollback.
+// This release also reads the records of 1.9.0.
 import Database from 'libsql';
 import * as core from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import * as sqlite from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { releasedPackage } from '../../support/workflow/released-package.js';
 
@@ -37,10 +38,15 @@ const GUARDS = [undefined, 'billing'].flatMap((scope) => [
 
 beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
 
-describe.each(['the last release', 'this release'])('a record that %s wrote', (writer) => {
+describe.each([
+  { writer: 'release 1.9.0', commits: [COMMIT_BY_VERSION['1.9.0'], 'current'] },
+  { writer: 'the last release', commits: [LAST_RELEASE, 'current', LAST_RELEASE] },
+  { writer: 'this release', commits: ['current', LAST_RELEASE, 'current'] },
+] as const)('a record that $writer wrote', ({ commits }) => {
   it.each(GUARDS)('suppresses the duplicates of the other release, with $name', async ({ guardOf }) => {
-    const last: Release = await releasedPackage(LAST_RELEASE);
-    const releases = writer === 'this release' ? [current, last, current] : [last, current, last];
+    const releases: Release[] = await Promise.all(
+      commits.map(async (commit) => (commit === 'current' ? current : releasedPackage(commit))),
+    );
     const clock = new FakeClock();
     const broker = new EmbeddedBroker({ clock });
     const database = new Database(':memory:');

@@ -12,6 +12,7 @@ import { storeWith } from '../../support/workflow/store-with.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
 
 const RELEASE_1_7 = COMMIT_BY_VERSION['1.7.0'];
+const RELEASE_1_9 = COMMIT_BY_VERSION['1.9.0'];
 const KEY = { name: 'order', id: 'a' };
 
 beforeEach((context) => skipWithoutCommit(context, RELEASE_1_7));
@@ -79,7 +80,7 @@ it('after a rollback, a blocked run completes once it is resumed', async () => {
 });
 
 it('a run stays blocked after a worker of 1.7.0 has crashed on it', async () => {
-  const blocked = await withBlockedRun(await releasedPackage(LAST_RELEASE));
+  const blocked = await withBlockedRun(await releasedPackage(RELEASE_1_9));
   const { clock, first, stored, addCrashingWorker, lostTurnCount } = blocked;
   const { wakeMs } = await stored();
   await first.stop();
@@ -95,7 +96,7 @@ it('a run stays blocked after a worker of 1.7.0 has crashed on it', async () => 
 });
 
 it('a blocked run completes after a client of 1.7.0 has resumed it', async () => {
-  const { clock, first, stored, addWorker } = await withBlockedRun(await releasedPackage(LAST_RELEASE));
+  const { clock, first, stored, addWorker } = await withBlockedRun(await releasedPackage(RELEASE_1_9));
   await first.stop();
   const old = await releasedPackage(RELEASE_1_7);
   const other = old.defineWorkflow({ name: 'order', version: 2, input: z.null(), run: async () => undefined });

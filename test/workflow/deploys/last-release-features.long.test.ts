@@ -1,11 +1,11 @@
 // Streams, callbacks, batches, start options, pauses, large limits and config schedules work across a deploy between
-// the last release and this one, in either direction and while both run.
+// the last release and this one, in either direction and while both run. They also survive an upgrade from 1.9.0.
 import { minutes, seconds } from 'pulsework';
 import type { Workflows, WorkflowsOptions } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { endPause } from '../../compat/end-pause.js';
-import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
 
@@ -15,17 +15,18 @@ const job = { name: 'job', version: 1, input: z.any() };
 beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
 
 describe.each([
-  ['an upgrade', false, false],
-  ['a rollback', true, false],
-  ['a halted upgrade', false, true],
-  ['a halted rollback', true, true],
-])('through %s', (_, isRollback, keepsFirst) => {
+  { name: 'an upgrade from 1.9.0', commit: COMMIT_BY_VERSION['1.9.0'], isRollback: false, keepsFirst: false },
+  { name: 'an upgrade', commit: LAST_RELEASE, isRollback: false, keepsFirst: false },
+  { name: 'a rollback', commit: LAST_RELEASE, isRollback: true, keepsFirst: false },
+  { name: 'a halted upgrade', commit: LAST_RELEASE, isRollback: false, keepsFirst: true },
+  { name: 'a halted rollback', commit: LAST_RELEASE, isRollback: true, keepsFirst: true },
+])('through $name', ({ commit, isRollback, keepsFirst }) => {
   /** Starts a worker of the first release. `deploy` returns one of the other. */
   async function begin(
     define: (release: Release) => WorkflowsOptions['definitions'][number],
     options: Partial<WorkflowsOptions> = {},
   ) {
-    const fleet = await twoReleases((release) => [define(release)], LAST_RELEASE);
+    const fleet = await twoReleases((release) => [define(release)], commit);
     const first = await fleet.addWorker(isRollback ? current : fleet.old, options);
     const within = async <T>(work: Promise<T>) => (await Promise.all([work, fleet.clock.advanceBy(seconds(20))]))[0];
     const deploy = async (): Promise<Workflows> => {
@@ -125,6 +126,24 @@ describe.each([
     await within(endPause(second, 'job', 'paused'));
 
     expect(ended).toEqual(['other', 'paused']);
+  });
+
+  it('a step whose workflow id does not fit in a header keeps its idempotency key', async () => {
+    const keys: string[] = [];
+    const { first, deploy, within, clock } = await begin((release) =>
+      release.defineWorkflow({
+        ...job,
+        run: (flow) =>
+          flow.step('charge', ({ idempotencyKey }) =>
+            keys.push(idempotencyKey) === 1 ? release.retryAfter(minutes(1)) : null,
+          ),
+      }),
+    );
+    await within(first.start('job', { id: 'Łódź', input: null }));
+    await deploy();
+    await clock.advanceBy(minutes(2));
+
+    expect(keys).toEqual([expect.any(String), keys[0]]);
   });
 
   it('a limit with pages of holders and waiters stays exact', async () => {

@@ -1,4 +1,4 @@
-// A current worker takes over the database of the first release, and shares one with a worker of the last release.
+// A current worker takes over the databases of older releases, and shares one with a worker of the last release.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -74,6 +74,7 @@ async function upgrade(fleet: Fleet, { released, oldStore, rollsBack }: Deploy):
 
 describe.each([
   { name: 'an upgrade from the first release', commit: COMMIT_BY_VERSION['0.0.0'], rollsBack: false },
+  { name: 'an upgrade from 1.9.0', commit: COMMIT_BY_VERSION['1.9.0'], rollsBack: false },
   { name: 'an upgrade from the last release, a rollback and a mixed fleet', commit: LAST_RELEASE, rollsBack: true },
 ])('through $name', ({ commit, rollsBack }) => {
   beforeEach(({ skip }) => skipWithoutCommit({ skip }, commit));

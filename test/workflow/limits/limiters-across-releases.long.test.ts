@@ -66,6 +66,7 @@ describe('beside the last release', () => {
   it.each([
     ['current', 'last'],
     ['last', 'current'],
+    ['1.9.0', 'current'],
   ] as const)('the holders that the %s release has admitted count after idle days on the %s one', async (from, to) => {
     const site = createLimiterSite({ concurrency: 40 });
     await (await site.deploy(await load(from))).start(range(40));
@@ -104,6 +105,7 @@ describe('after earlier releases', () => {
     ['1.1.0', '1.1.0'],
     // Lists the pages of holders in the queues.
     ['1.5.0', '1.5.0'],
+    ['1.9.0', '1.9.0'],
     // 1.1.0 takes the pages of holders for waiters, and leaves their list and the position in a page outdated.
     ['1.9.0', '1.9.0', '1.1.0'],
   ];

@@ -1,9 +1,9 @@
-// A mistake that the last release has run past stays in the past, and that release leaves a blocked run alone.
+// A mistake that release 1.9.0 has run past stays in the past. This release and the last one block each other's mistakes.
 import { hours, minutes } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { COMMIT_BY_VERSION, LAST_RELEASE, type Release as Commit } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
 
@@ -30,7 +30,8 @@ beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
 
 describe.each(Object.entries(MISTAKES))('a run with %s', (_, mistake) => {
   /** The refund takes an hour, so the second release takes over in the middle of a rollback. */
-  async function afterDeploy(isRollback: boolean) {
+  async function afterDeploy(commit: Commit, direction: 'upgrade' | 'rollback') {
+    const isRollback = direction === 'rollback';
     const refunds: string[] = [];
     const order = (release: Release) =>
       release.defineWorkflow({
@@ -45,7 +46,7 @@ describe.each(Object.entries(MISTAKES))('a run with %s', (_, mistake) => {
           await mistake(flow, release);
         },
       });
-    const fleet = await twoReleases((release) => [order(release)], LAST_RELEASE);
+    const fleet = await twoReleases((release) => [order(release)], commit);
     const first = await fleet.addWorker(isRollback ? current : fleet.old);
     await first.workflows.start('order', { id: 'A', input: null });
     await fleet.clock.advanceBy(minutes(1));
@@ -55,11 +56,11 @@ describe.each(Object.entries(MISTAKES))('a run with %s', (_, mistake) => {
     return { status: (await fleet.store.get({ name: 'order', id: 'A' }))?.status, refunds };
   }
 
-  it('finishes the rollback that the last release has begun', async () => {
-    expect(await afterDeploy(false)).toEqual({ status: 'failed', refunds: ['A'] });
+  it('finishes the rollback that release 1.9.0 has begun', async () => {
+    expect(await afterDeploy(COMMIT_BY_VERSION['1.9.0'], 'upgrade')).toEqual({ status: 'failed', refunds: ['A'] });
   });
 
   it('stays blocked on the last release', async () => {
-    expect(await afterDeploy(true)).toEqual({ status: 'blocked', refunds: [] });
+    expect(await afterDeploy(LAST_RELEASE, 'rollback')).toEqual({ status: 'blocked', refunds: [] });
   });
 });

@@ -1,18 +1,20 @@
-// The rules for idempotency keys, patches and schedules leave alone what the last release has begun.
+// The rules for idempotency keys, patches and schedules leave alone what release 1.9.0 has begun.
 import { days, hours, seconds } from 'pulsework';
 import type { ExtendedFlow, WorkflowOptions } from 'pulsework/workflow';
 import { beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import { LAST_RELEASE } from '../../compat/stored-data.js';
+import { COMMIT_BY_VERSION } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases, type Release } from '../../support/workflow/two-releases.js';
 
 type Run = (flow: ExtendedFlow) => Promise<unknown>;
 
-beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
+const RELEASE_1_9 = COMMIT_BY_VERSION['1.9.0'];
+
+beforeEach((context) => skipWithoutCommit(context, RELEASE_1_9));
 
 async function createFleet() {
-  const fleet = await twoReleases(() => [], LAST_RELEASE);
+  const fleet = await twoReleases(() => [], RELEASE_1_9);
   let worker: Awaited<ReturnType<typeof fleet.addWorker>> | undefined;
   const deploy = async (release: Release, run: Run, options: Partial<WorkflowOptions> = {}) => {
     await worker?.stop();
@@ -30,27 +32,12 @@ const twoKeys: Run = async (flow) => {
   return [first, await flow.step('ship', ({ idempotencyKey }) => idempotencyKey)];
 };
 
-it('a run of the last release keeps keys that no header can hold', async () => {
+it('a run of 1.9.0 keeps keys that no header can hold', async () => {
   const { deploy, old, within, clock } = await createFleet();
   await within((await deploy(old, twoKeys)).start('job', { id: 'Łódź', input: null }));
   const workflows = await deploy(current, twoKeys);
   await clock.advanceBy(hours(2));
   const key: unknown = expect.stringContaining('job/Łódź/1/');
-  expect(await workflows.describe('job', 'Łódź')).toMatchObject({ result: [key, key] });
-});
-
-it('the last release leaves a run with hashed keys alone, and continues any other', async () => {
-  const { deploy, old, within, clock } = await createFleet();
-  const first = await deploy(current, twoKeys);
-  for (const id of ['Łódź', 'Lodz']) await within(first.start('job', { id, input: null }));
-  const rolledBack = await deploy(old, twoKeys);
-  await clock.advanceBy(hours(2));
-  expect(await rolledBack.describe('job', 'Lodz')).toMatchObject({ status: 'completed' });
-  expect((await rolledBack.describe('job', 'Łódź'))?.result).toBeUndefined();
-
-  const workflows = await deploy(current, twoKeys);
-  await clock.advanceBy(hours(1));
-  const key: unknown = expect.stringMatching(/^[0-9a-f]{64}$/);
   expect(await workflows.describe('job', 'Łódź')).toMatchObject({ result: [key, key] });
 });
 
@@ -78,7 +65,7 @@ it('a run that took an unlisted patch continues only on code that asks for it', 
   expect(await workflows.describe('job', 'A')).toMatchObject({ result: 500 });
 });
 
-it('a patch after a publish is false for a run that passed it on the last release', async () => {
+it('a patch after a publish is false for a run that passed it on 1.9.0', async () => {
   const { deploy, old, within, clock } = await createFleet();
   await within((await deploy(old, fullPrice)).start('job', { id: 'A', input: null }));
   const workflows = await deploy(current, onSale, { patches: { current: ['sale'] } });
