@@ -22,6 +22,7 @@ const service = [
 ];
 const options = {
   encoding: 'utf8',
+  maxBuffer: Infinity,
   env: { ...process.env, PULSEWORK_LOG_LEVEL: 'silent', IS_RECORDING: 'true' },
 } as const;
 
@@ -33,7 +34,7 @@ try {
     const { signal, stderr } = spawnSync(process.execPath, [...service, 'write', ...args], options);
     if (signal !== 'SIGKILL') throw new Error(stderr);
     if (database === 'postgres') {
-      const dump = execFileSync('pg_dump', ['--inserts', '--no-owner', '-n', DUMP_SCHEMA, server.url], options);
+      const dump = execFileSync('pg_dump', ['--inserts', '--no-owner', '-n', `${DUMP_SCHEMA}*`, server.url], options);
       writeFileSync(join(dir, DUMP_FILE), dump.replace(/^(\\|--).*\n/gm, ''));
     }
     archive(release, dir, database);

@@ -33,6 +33,7 @@ export const COMMIT_BY_VERSION = {
   '1.7.0': 'ee226efd',
   '1.8.0': '561143c6',
   '1.9.0': 'a15108ca',
+  '2.0.0': '1ae537ed',
 } as const;
 export const RELEASES = Object.values(COMMIT_BY_VERSION);
 export type Release = (typeof RELEASES)[number];
@@ -42,6 +43,7 @@ export const LAST_RELEASE = RELEASES.at(-1)!;
 /** The releases from 1.0.0 on. */
 export const STABLE_RELEASES = RELEASES.slice(2);
 export const DUMP_FILE = 'postgres.sql';
+/** A service may use further schemas whose names begin with this one. */
 export const DUMP_SCHEMA = 'released_schema';
 
 const VERSION_BY_COMMIT = new Map(Object.entries(COMMIT_BY_VERSION).map(([version, commit]) => [commit, version]));
@@ -91,11 +93,24 @@ function extendSqliteOutcomes(dir: string): void {
 
 async function restoreDump(dir: string, postgres: PostgresPlace): Promise<void> {
   const pool = postgres.newPool();
-  const schema = postgres.schema;
-  await pool.query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, schema));
-  await pool.query(
-    `UPDATE ${schema}.idempotency SET until = until + interval '${OUTCOME_EXTENSION_MS / 1_000} seconds' WHERE outcome IS NOT NULL`,
+  await pool.query(readFileSync(join(dir, DUMP_FILE), 'utf8').replaceAll(DUMP_SCHEMA, postgres.schema));
+  for (const schema of await restoredSchemas(postgres)) {
+    await pool.query(
+      `UPDATE ${schema}.idempotency SET until = until + interval '${OUTCOME_EXTENSION_MS / 1_000} seconds' WHERE outcome IS NOT NULL`,
+    );
+  }
+}
+
+async function restoredSchemas({ pool, schema }: PostgresPlace): Promise<string[]> {
+  const { rows } = await pool.query<{ name: string }>(
+    'SELECT nspname AS name FROM pg_namespace WHERE starts_with(nspname, $1)',
+    [schema],
   );
+  return rows.map(({ name }) => name);
+}
+
+async function dropRestoredSchemas(postgres: PostgresPlace): Promise<void> {
+  for (const schema of await restoredSchemas(postgres)) await postgres.pool.query(`DROP SCHEMA ${schema} CASCADE`);
 }
 
 /** Restores the archive and runs the released service on the current source. Returns its report. */
@@ -115,5 +130,6 @@ export async function resumeStoredData(release: Release, postgres?: PostgresPlac
     return JSON.parse(stdout.replace(/(order\/queued\/1\/0)@\w+/, '$1'));
   } finally {
     rmSync(dir, { recursive: true, force: true });
+    if (postgres !== undefined) await dropRestoredSchemas(postgres);
   }
 }

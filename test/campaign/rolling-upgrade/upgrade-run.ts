@@ -14,7 +14,6 @@ import { checkDeposits, readDeposits, type Deposit } from './check-deposits.js';
 import { checkEffects, type Effect, type Expectation } from './check-effects.js';
 import { checkQuotes, endQuotes, findPausedQuotes, type EndedQuote } from './check-quotes.js';
 import { FAN_OUT_TOPIC, FanOutCheck, STARTED_TOPIC, hasFanOut } from './fan-outs.js';
-import { findNewerRuns } from './newer-runs.js';
 import { SagaLedger } from './saga-ledger.js';
 import { SagaOperator } from './saga-operator.js';
 import { SAGA, isExpectedSagaError } from './saga-workflows.js';
@@ -115,15 +114,6 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     const after = await operator.findWaiting();
     return before.filter((id) => after.includes(id)).length;
   };
-  /** A run that is cancelled during the rollback can get a newer format, and then needs an upgraded worker. */
-  const finishNewerRuns = async (): Promise<void> => {
-    while ((await findNewerRuns(pool, place)).length > 0) {
-      await replace(WORKERS.length, undefined);
-      const violations = await untilPassing(() => findNewerRuns(pool, place));
-      if (violations.length > 0) throw new Error(violations.join('; '));
-      await workers.pop()?.terminate();
-    }
-  };
   const upgradeAndRollBack = async () => {
     const operator = await failSagas();
     for (const index of WORKERS) await replace(index, releaseUrl);
@@ -143,7 +133,6 @@ export async function runUpgrade(seed: number, place: Place, releaseUrl: string)
     await Promise.all([fanOuts.createTable(), outbox.createTable()]);
     const { operator, atUpgrade, atRollback } = await upgradeAndRollBack();
     const inFlight = (await findUnfinished(pool, place)).length;
-    await finishNewerRuns();
     await outbox.stopWriters();
     for (const order of pending) await followUp(order);
     const violations = await awaitEffects(pool, place, {

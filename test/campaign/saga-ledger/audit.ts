@@ -31,9 +31,9 @@ export function judgePayments(ledger: Ledger, records: readonly WorkflowRecord[]
 }
 
 export function violationsOf(verdicts: ReadonlyMap<Payment, Verdict>): Violation[] {
-  return [...verdicts].flatMap(([{ key, orderId, step }, verdict]): Violation[] => {
+  return [...verdicts].flatMap(([{ orderId, step }, verdict]): Violation[] => {
     const text = `the payment of ${step} is ${verdict}`;
-    if (verdict === 'leaked') return [{ orderId, kind: 'leak', text, paymentKey: key }];
+    if (verdict === 'leaked') return [{ orderId, kind: 'leak', text }];
     return verdict === 'kept but refunded' || verdict === 'refunded twice' ? [{ orderId, kind: 'fault', text }] : [];
   });
 }

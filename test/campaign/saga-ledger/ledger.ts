@@ -20,11 +20,9 @@ export interface Parcel extends Effect {
 
 export interface Violation {
   readonly orderId: string;
-  /** A `'leak'` is an effect that release 1.9.0 can lose track of. No release may cause a `'fault'`. */
+  /** A `'leak'` is an effect that the saga has lost track of. A story shrinks only to a violation of the same kind. */
   readonly kind: 'leak' | 'fault';
   readonly text: string;
-  /** Set if the violation is a leaked payment. */
-  readonly paymentKey?: string;
 }
 
 export const BY_HAND = 'by hand';

@@ -69,13 +69,6 @@ class Performance {
 
     const client = await fleet.connectClient(current);
     const operator = new Operator(client, fleet.provider.ledger, this.#story.operatorSeed);
-    const workers = this.#rollout[this.#phase]!;
-    if (workers.some((release) => release !== current) && this.#rollout.flat().includes(current)) {
-      // The older workers get the operator's answers too. Some runs wait for the upgrade, so no audit is due yet.
-      await this.#answerQuestions(operator, () => fleet.clock.advanceBy(minutes(10)));
-      await fleet.deploy(workers.map(() => current));
-    }
-
     await this.#waitUntilQuiet();
     const verdicts = await this.#audit();
     await this.#answerQuestions(operator, () => this.#waitUntilQuiet());
@@ -84,9 +77,7 @@ class Performance {
     const records = await this.#records();
     const histories = await Promise.all(records.map(({ name, id }) => client.history(name, id)));
     for (const history of histories) await this.#checkEnd(history);
-    if (this.#rollout.flat().every((release) => release === current)) {
-      for (const answer of operator.answers) this.#checkQuestion(answer);
-    }
+    for (const answer of operator.answers) this.#checkQuestion(answer);
     const violations = [...fleet.provider.ledger.violations, ...this.#violations];
     return { violations, verdicts, answers: operator.answers, histories };
   }

@@ -1,11 +1,13 @@
 // Generated sagas without safety options meet faults, and a ledger outside the product checks each effect.
 import { workflowTimeline } from '../../../src/workflow/client/timeline.js';
+import { LAST_RELEASE } from '../../compat/stored-data.js';
 import { hasCommit } from '../../support/git-history.js';
 import type { Campaign } from '../campaign.js';
 import { smallest } from '../shrink.js';
 import { generateStory } from './generate.js';
 import type { Violation } from './ledger.js';
-import { LEAKING_RELEASE, ROLLOUT_NAMES, playThrough, type JudgedOutcome, type RolloutName } from './rollouts.js';
+import type { Outcome } from './play.js';
+import { ROLLOUT_NAMES, playThrough, type RolloutName } from './rollouts.js';
 import { simplerStories } from './shrink.js';
 import type { Story } from './story.js';
 
@@ -20,10 +22,9 @@ function count(label: string, more: number = 1): void {
 const countOrders = (violations: readonly Violation[]): number =>
   new Set(violations.map(({ orderId }) => orderId)).size;
 
-function countOutcome(story: Story, { violations, excusedLeaks, verdicts, answers }: JudgedOutcome): void {
+function countOutcome(story: Story, { violations, verdicts, answers }: Outcome): void {
   count('orders', story.orders.length);
   count('wrong orders', countOrders(violations));
-  count('orders that leak as on 1.9.0', countOrders(excusedLeaks));
   for (const verdict of verdicts) count(`payments ${verdict}`);
   for (const { question, command } of answers) count(`${command} for ${question.kind}`);
 }
@@ -51,8 +52,8 @@ export const sagaLedgerCampaign: Campaign = {
   runLimitMs: 300_000,
   choices: { rollout: ROLLOUT_NAMES, shrink: ['no', 'yes'] },
   async setUp({ rollout = 'current' }) {
-    if (rollout === 'current' || hasCommit(LEAKING_RELEASE)) return undefined;
-    return `it needs a clone that contains commit ${LEAKING_RELEASE}`;
+    if (rollout === 'current' || hasCommit(LAST_RELEASE)) return undefined;
+    return `it needs a clone that contains commit ${LAST_RELEASE}`;
   },
   async run(seed, _minutes, choices) {
     const rollout = (choices['rollout'] ?? 'current') as RolloutName;

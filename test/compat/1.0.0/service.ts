@@ -195,7 +195,8 @@ async function write(): Promise<void> {
   const retried = await workflows.start(rerun, { id: 'retried', input: null });
   await retried.result().catch(codeOf);
   await retried.fork({ id: 'forked', from: 'check' });
-  await retried.retry();
+  // Since 2.0.0, a retry beside a running fork must name the step that it repeats.
+  await retried.retry({ from: 'check' });
 
   await workflows.start(fund, { id: 'roof', input: 15 });
   await pledge(1);

@@ -2,6 +2,7 @@
 import { days, hours, topic, type EffectStore } from 'pulsework';
 import { defineWorkflow, resolveOn, scheduledTime, signalOn, startOn } from 'pulsework/workflow';
 import { z } from 'zod';
+import { patchesOfLaterReleases } from '../listed-patches.js';
 
 export const writing = process.argv[2] === 'write';
 /** The steps that ran in this process. */
@@ -121,6 +122,7 @@ export const sweep = defineWorkflow({
   name: 'sweep',
   version: 1,
   input: z.null(),
+  ...patchesOfLaterReleases({ current: ['undeclared'] }),
   async run(flow) {
     const isPatched = flow.patched('undeclared');
     await flow.sleep('wait', hours(1));

@@ -28,8 +28,13 @@ describe.each([
     { name: 'the run is cancelled while the gateway hangs', next: catchesAbort('not paid'), status: 'cancelled' },
   ])('if $name', async ({ next, status }) => {
     const refunds: unknown[] = [];
+    let isGatewayBack = false;
+    const charge: Attempt = (step, release) => {
+      if (step.attempt === 1) return catchesAbort('payment')(step);
+      return isGatewayBack ? 'payment' : next(step, release);
+    };
     const run = (flow: ExtendedFlow, release: Release) =>
-      flow.step('charge', (step) => (step.attempt === 1 ? catchesAbort('payment')(step) : next(step, release)), {
+      flow.step('charge', (step) => charge(step, release), {
         timeoutMs: seconds(10),
         redelivery: { maxDeliveries: 3, backoff: fixedBackoff(seconds(30)) },
         onExhausted: 'hold',
@@ -50,6 +55,14 @@ describe.each([
     const { workflows } = await addWorker(isRollback ? old : current);
     if (status === 'cancelled') await workflows.cancel('order', 'a');
     await clock.advanceBy(minutes(3));
+    // Only 1.7.0 records the value of an aborted attempt as a result. Otherwise a cancelled step needs an answer.
+    if (isRollback && status === 'cancelled') {
+      expect([(await store.get({ name: 'order', id: 'a' }))?.status, refunds]).toEqual(['stuck', []]);
+      isGatewayBack = true;
+      // A hanging attempt replaces the late result with its own, so only the gateway still knows the payment.
+      const answer = next === throws ? workflows.markFailed('order', 'a', 'charge') : workflows.resume('order', 'a');
+      await Promise.all([answer, clock.advanceBy(seconds(10))]);
+    }
 
     expect((await store.get({ name: 'order', id: 'a' }))?.status).toBe(status);
     expect(refunds).toEqual(['payment']);

@@ -4,7 +4,7 @@ import { embedded } from 'pulsework/embedded';
 import type { ExtendedFlow, ExtendedHandle } from 'pulsework/workflow';
 import { beforeAll, beforeEach, describe, expect } from 'vitest';
 import { z } from 'zod';
-import { LAST_RELEASE, STABLE_RELEASES } from '../../compat/stored-data.js';
+import { COMMIT_BY_VERSION, LAST_RELEASE, STABLE_RELEASES } from '../../compat/stored-data.js';
 import { onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
@@ -14,6 +14,8 @@ import { storeOfRelease } from '../../support/workflow/two-releases.js';
 const OPTIONS = { scanIntervalMs: 200 };
 const ignore = (): void => undefined;
 let released: Package;
+/** Releases up to 1.9.0 accept an unlisted patch, and have no `keepFinished`. */
+let isStrictRelease: boolean;
 
 async function onRelease(
   fleet: Fleet,
@@ -23,7 +25,8 @@ async function onRelease(
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const runtime = await released.Runtime.start({ transport: embedded({ broker: fleet.broker }), handlers: [], logger });
   try {
-    const definitions = [released.defineWorkflow({ name: 'main', version: 1, input: z.any(), run })];
+    const listed = isStrictRelease && { patches: { current: ['new', 'fee', 'price'] } };
+    const definitions = [released.defineWorkflow({ name: 'main', version: 1, input: z.any(), run, ...listed })];
     const store = storeOfRelease(released, fleet.newStore());
     const workflows = await released.Workflows.start({ runtime, store, definitions, ...OPTIONS });
     await body(await workflows.start('main', { id: 'A', input: null }));
@@ -39,6 +42,7 @@ const quoteAndWait = async (flow: ExtendedFlow): Promise<unknown> => {
 
 describe.each(STABLE_RELEASES)('release %s', (release) => {
   beforeAll(async () => {
+    isStrictRelease = STABLE_RELEASES.indexOf(release) > STABLE_RELEASES.indexOf(COMMIT_BY_VERSION['1.9.0']);
     if (hasCommit(release)) released = await releasedPackage(release);
   }, 180_000);
   beforeEach(({ skip }) => skipWithoutCommit({ skip }, release));
@@ -62,7 +66,9 @@ describe.each(STABLE_RELEASES)('release %s', (release) => {
         await onRelease(fleet, run, async (handle) => {
           await handle.signal('go', 'ann');
           await expect(handle.result()).rejects.toThrow('down');
-          if (releasedRetries > 0) await expect(handle.retry().then(() => handle.result())).rejects.toThrow('down');
+          if (releasedRetries === 0) return;
+          await handle.retry(isStrictRelease ? { keepFinished: true } : {});
+          await expect(handle.result()).rejects.toThrow('down');
         });
         const handle = (await fleet.worker([define('main', run, { current: ['new'] })], OPTIONS)).workflows.handle(
           'main',

@@ -1,4 +1,4 @@
-// Safety costs a saga nothing until it meets a fault. Compares the store's writes with those of the real release 1.9.0.
+// Safety costs a saga nothing until it meets a fault.
 import { minutes } from 'pulsework';
 import type { WorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
@@ -6,11 +6,8 @@ import { interceptMethods } from '../../../src/testing/faults/intercept-methods.
 import { Fleet } from '../../campaign/saga-ledger/fleet.js';
 import { generateStory } from '../../campaign/saga-ledger/generate.js';
 import { startOrder } from '../../campaign/saga-ledger/play.js';
-import { LEAKING_RELEASE } from '../../campaign/saga-ledger/rollouts.js';
 import type { Order } from '../../campaign/saga-ledger/story.js';
-import { skipWithoutCommit } from '../../support/git-history.js';
-import { releasedPackage } from '../../support/workflow/released-package.js';
-import { current, type Release } from '../../support/workflow/two-releases.js';
+import { current } from '../../support/workflow/two-releases.js';
 
 /** The calls that change a run. Each is a commit in a database. */
 const COMMITTING_METHODS = new Set<string>([
@@ -23,7 +20,7 @@ const COMMITTING_METHODS = new Set<string>([
   'restore',
 ] satisfies (keyof WorkflowStore)[]);
 
-async function countCommits(release: Release, order: Order): Promise<number> {
+async function countCommits(order: Order): Promise<number> {
   let commits = 0;
   const store = interceptMethods(current.memoryWorkflowStore(), (method, call) => {
     if (COMMITTING_METHODS.has(method)) commits += 1;
@@ -31,8 +28,8 @@ async function countCommits(release: Release, order: Order): Promise<number> {
   });
   const fleet = new Fleet([order], store);
   try {
-    await fleet.deploy([release]);
-    const client = await fleet.connectClient(release);
+    await fleet.deploy([current]);
+    const client = await fleet.connectClient(current);
     const commitsAtStart = commits;
     await fleet.run(startOrder(client, order));
     await fleet.clock.advanceBy(minutes(5));
@@ -43,16 +40,13 @@ async function countCommits(release: Release, order: Order): Promise<number> {
   }
 }
 
-test('a saga that meets no fault needs no more commits than on release 1.9.0', async (context) => {
-  skipWithoutCommit(context, LEAKING_RELEASE);
-  const old = await releasedPackage(LEAKING_RELEASE);
+test.for([
+  { seed: 1, commits: [39, 27, 11, 42, 21, 9, 46, 14, 18, 16] },
+  { seed: 2, commits: [29, 15, 25, 24, 27, 46, 7, 21, 72, 43] },
+  { seed: 3, commits: [53, 9, 15, 14, 44, 25, 49, 76, 9, 24] },
+])('the sagas of seed $seed, which meet no fault, need the same commits as on 2.0.0', async ({ seed, commits }) => {
+  const counts: number[] = [];
+  for (const order of generateStory(seed, { hasFaults: false }).orders) counts.push(await countCommits(order));
 
-  for (const seed of [1, 2, 3]) {
-    for (const order of generateStory(seed, { hasFaults: false }).orders) {
-      const oldCommits = await countCommits(old, order);
-      const commits = await countCommits(current, order);
-      expect(commits, `${order.id} of seed ${seed}`).toBeGreaterThan(0);
-      expect(commits, `${order.id} of seed ${seed}`).toBeLessThanOrEqual(oldCommits);
-    }
-  }
+  expect(counts).toEqual(commits);
 });

@@ -60,7 +60,10 @@ describe.each(Object.entries(MISTAKES))('a run with %s', (_, mistake) => {
     expect(await afterDeploy(COMMIT_BY_VERSION['1.9.0'], 'upgrade')).toEqual({ status: 'failed', refunds: ['A'] });
   });
 
-  it('stays blocked on the last release', async () => {
-    expect(await afterDeploy(LAST_RELEASE, 'rollback')).toEqual({ status: 'blocked', refunds: [] });
-  });
+  it.each(['upgrade', 'rollback'] as const)(
+    'stays blocked through the %s beside the last release',
+    async (direction) => {
+      expect(await afterDeploy(LAST_RELEASE, direction)).toEqual({ status: 'blocked', refunds: [] });
+    },
+  );
 });

@@ -1,21 +1,20 @@
-// Returned messages of transactional steps, and beside workers of release 1.9.0.
-import { PulseworkError, days, hours, minutes, seconds, success } from 'pulsework';
+// Returned messages of transactional steps, also beside workers of the last release.
+import { PulseworkError, days, hours, minutes, seconds } from 'pulsework';
 import { sqliteEffects } from 'pulsework/sqlite';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import type { EffectStore } from '../../../src/ports/effect-store.js';
 import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
-import { COMMIT_BY_VERSION } from '../../compat/stored-data.js';
+import { LAST_RELEASE } from '../../compat/stored-data.js';
 import { running, startFleet } from '../../stories/support/story.js';
 import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
-import { hasCommit } from '../../support/workflow/released-package.js';
+import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases } from '../../support/workflow/two-releases.js';
-import { charged, entriesOf, ledger, pay, refunded } from './ledger-kit.js';
+import { charged, entriesOf, ledger, refunded } from './ledger-kit.js';
 
 const ORDER = { name: 'order', version: 1, input: z.null(), publishes: [ledger] };
 const START = { id: 'A', input: null };
-const LAST_RELEASE = COMMIT_BY_VERSION['1.9.0'];
 
 /** A database whose connection can break between a commit and its answer. */
 function openBank() {
@@ -139,63 +138,31 @@ describe('a transactional step', () => {
   });
 });
 
-describe('a worker of release 1.9.0, whose code returns no messages,', () => {
-  type Code = (flow: ExtendedFlow) => Promise<unknown>;
-
-  async function startReleases(code: Code, oldCode: Code) {
-    const world = await twoReleases(
-      (release) => [release.defineWorkflow({ ...ORDER, run: release === current ? code : oldCode })],
-      LAST_RELEASE,
-    );
-    const client = await world.addClient();
-    const entries = await world.watchTopic(ledger);
-    return { ...world, client, entries, status: async () => (await client.describe('order', 'A'))?.status };
-  }
-
-  it('leaves the refund of an announced charge to the new workers', async (context) => {
-    context.skip(!hasCommit(LAST_RELEASE), 'the clone lacks the release');
-    const { old, clock, client, entries, status, addWorker } = await startReleases(
-      (flow) => pay(flow).then(() => flow.sleep('deliver', days(1))),
-      (flow) => flow.step('charge', () => 'p1', { compensate: () => null }).then(() => flow.sleep('deliver', days(1))),
-    );
-    const worker = await addWorker(current);
-    await Promise.all([client.start('order', START), clock.advanceBy(seconds(10))]);
-    await worker.stop();
-    await addWorker(old);
-
-    await Promise.all([client.cancel('order', 'A'), clock.advanceBy(minutes(10))]);
-    expect(await status()).toBe('running');
-    expect(entries).toEqual(['charge p1']);
-    await addWorker(current);
-    await clock.advanceBy(hours(1));
-
-    expect(await status()).toBe('cancelled');
-    expect(entries).toEqual(['charge p1', 'refund p1']);
-  });
-
-  it('does not take the result of a commit without its messages', async (context) => {
-    context.skip(!hasCommit(LAST_RELEASE), 'the clone lacks the release');
+it.for(['an upgrade', 'a rollback'])(
+  'the messages of a commit whose answer was lost are published after %s',
+  async (direction, context) => {
+    skipWithoutCommit(context, LAST_RELEASE);
     const bank = openBank();
     bank.link.breaksAtCommit = true;
-    const { old, clock, client, entries, status, addWorker } = await startReleases(
-      (flow) =>
-        flow.step('debit', () => (bank.write('debit'), success(ledger.message('debit'))), { effects: bank.effects }),
-      (flow) => flow.step('debit', () => bank.write('debit'), { effects: bank.direct }),
-    );
-    const worker = await addWorker(current);
+    const { old, clock, addWorker, addClient, watchTopic } = await twoReleases((release) => {
+      const announced = release.topic<string>(ledger.name);
+      const write = () => (bank.write('debit'), release.success(announced.message('debit')));
+      const run = (flow: ExtendedFlow) => flow.step('debit', write, { effects: bank.effects });
+      return [release.defineWorkflow({ ...ORDER, publishes: [announced], run })];
+    }, LAST_RELEASE);
+    const [before, after] = direction === 'an upgrade' ? [old, current] : [current, old];
+    const client = await addClient();
+    const entries = await watchTopic(ledger);
+    const worker = await addWorker(before);
     await Promise.all([client.start('order', START), clock.advanceBy(seconds(10))]);
     await worker.stop();
-    const oldWorker = await addWorker(old);
-    await clock.advanceBy(hours(1));
-    expect(await status()).toBe('running');
+    expect([bank.read(), entries]).toEqual([['debit'], []]);
 
     bank.repair();
-    await oldWorker.stop();
-    await addWorker(current);
-    await clock.advanceBy(hours(1));
+    await addWorker(after);
+    await clock.advanceBy(minutes(5));
 
-    expect(await status()).toBe('completed');
-    expect(bank.read()).toEqual(['debit']);
-    expect(entries).toEqual(['debit']);
-  });
-});
+    expect((await client.describe('order', 'A'))?.status).toBe('completed');
+    expect([bank.read(), entries]).toEqual([['debit'], ['debit']]);
+  },
+);
