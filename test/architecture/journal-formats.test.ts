@@ -78,14 +78,6 @@ it('each marker has the format with which it is stored', () => {
     5: ['declaredPatch', 'reopenedRaceLoser'],
     6: ['freedMapSlot', 'settlingAfterStop'],
     7: ['newRun', 'repeatedRemoteRequest'],
-    8: [
-      'sagaRules',
-      'keptKeysOfChild',
-      'blockedMistake',
-      'movedScopeDeadline',
-      'correctedValue',
-      'returnedMessages',
-      'sendableKeys',
-    ],
+    8: ['sagaRules', 'movedScopeDeadline', 'correctedValue', 'returnedMessages', 'sendableKeys'],
   });
 });

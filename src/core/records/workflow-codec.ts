@@ -65,19 +65,16 @@ export function ignoreUnreadableData(error: unknown): undefined {
   if (!isUnreadableData(error)) throw error;
 }
 
-/** The format of an event that release 1.1 would carry out without its start options. That release leaves it on the topic. */
+/** The format of a start that has options. Workers, those of 2.0.0 too, ignore the options in any other format. */
 export const START_OPTIONS_EVENT_FORMAT = 3;
 
-/** The format of a child's start that release 1.9.0 would carry out with new idempotency keys. It leaves it on the topic. */
-export const KEPT_KEYS_EVENT_FORMAT = 4;
+/** Means the same as format 1. Release 2.0.0 gives it to an expired early event, and to a child's start with kept keys. */
+const RELEASED_EVENT_FORMAT = 4;
 
-/** The format of an expired early event, which release 1.9.0 would store again instead of dead-lettering it. */
-export const EXPIRY_EVENT_FORMAT: typeof KEPT_KEYS_EVENT_FORMAT = KEPT_KEYS_EVENT_FORMAT;
-
-export type PlainEventFormat = 1 | typeof START_OPTIONS_EVENT_FORMAT | typeof KEPT_KEYS_EVENT_FORMAT;
+export type PlainEventFormat = 1 | typeof START_OPTIONS_EVENT_FORMAT | typeof RELEASED_EVENT_FORMAT;
 
 export function isPlainEventFormat(v: unknown): boolean {
-  return v === 1 || v === START_OPTIONS_EVENT_FORMAT || v === KEPT_KEYS_EVENT_FORMAT;
+  return v === 1 || v === START_OPTIONS_EVENT_FORMAT || v === RELEASED_EVENT_FORMAT;
 }
 
 interface UnencodedEvent {

@@ -5,7 +5,7 @@ import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
 
 type RecordedTimes = Pick<RecordedOutcome, 'publishTimeMs' | 'publishedByMs'>;
 
-/** A copy may have a later time than its original, and Pulsework 1.9 takes any other `publishTimeMs` for a new message. */
+/** A copy may have a later time than its original, and any other `publishTimeMs` stands for a new message. */
 export function timesToRecord({ publishTimeMs }: Delivery, isOriginal: boolean): RecordedTimes {
   return isOriginal ? { publishTimeMs } : { publishedByMs: publishTimeMs };
 }

@@ -11,8 +11,6 @@ export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, co
   const record = await host.records.quiet.runs.get(key);
   if (record === undefined) throw workflowNotFoundError(key);
   if (hasEnded(record.status)) throw wrongStateError(key, 'has already ended');
-  // A worker of 1.9.0 would treat a needless unpause as a resume.
-  if (command === 'unpause' && !(await isPaused(host, key))) return;
   const answer = await host.records.quiet.inboxes.appendOperatorCommand(key, command, host.newSeed());
   if (answer === 'ended') throw wrongStateError(key, 'has already ended');
   host.dispatch(key, false);

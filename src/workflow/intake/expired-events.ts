@@ -4,13 +4,7 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { describeReservedSignalName } from '../../core/records/engine-signals.js';
-import {
-  EXPIRY_EVENT_FORMAT,
-  decodeValue,
-  isEncoded,
-  isUnreadableData,
-  type WorkflowCodec,
-} from '../../core/records/workflow-codec.js';
+import { decodeValue, isEncoded, isUnreadableData, type WorkflowCodec } from '../../core/records/workflow-codec.js';
 import type { InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { EventMessage } from '../events/event-message.js';
@@ -25,7 +19,7 @@ export function toExpiredEvent({ name: workflow, id }: WorkflowKey, stored: Inbo
   const { name, eventId, payload, startId, atMs } = stored;
   const { kind } = decodeEvent(stored);
   const pulseworkExpiryId = `expired/${shortHash([workflow, id, eventId])}/${atMs}`;
-  const address = { v: EXPIRY_EVENT_FORMAT, id, startId, pulseworkExpiryId } as const;
+  const address = { v: 1, id, startId, pulseworkExpiryId } as const;
   if (kind === 'cancel') return { ...address, kind, eventId };
   if (kind !== 'signal' || describeReservedSignalName(name) !== undefined) return undefined;
   return { ...address, kind, name, eventId: givenIdOfSignal(stored), payload };

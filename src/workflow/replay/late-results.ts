@@ -1,9 +1,8 @@
 // Decides how the journal keeps the result of an attempt that returned after its timeout, so that it is compensated.
 //
-// A stopped step does not run again once it has a `late` result, unless that is marked as aborted. With
-// `onCancel: 'rerun'`, release 1.9.0 runs the step again too, but does not know that mark. A stall may end the step's own timers,
-// so the result of such an attempt is stored as `doubtful` instead. It becomes the `late` result if the step fails
-// permanently. Every other result must stay `late`, because older workers ignore `doubtful` and would miss the refund.
+// A stopped step does not run again once it has a `late` result, unless that is marked as aborted. A stall may end the
+// step's own timers, so the result of such an attempt is stored as `doubtful` instead. It becomes the `late` result if
+// the step fails permanently.
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { Command } from './command.js';
 import { isStep, type StepCommand } from './commands/step.js';
@@ -29,8 +28,8 @@ export function withDoubtfulResult(entry: JournalEntry, commands: readonly Comma
 }
 
 /**
- * Release 1.9.0 reads no late result from the entry of a hold, so a failed attempt before that entry must carry it. A step
- * with `onCancel: 'rerun'` gets its result from the rerun, and a step that a saga awaits is beyond that release's reach.
+ * `onStuck` takes the late result of a hold only for a step that a saga awaits, in 2.0.0 too. For any other step, a failed
+ * attempt before the hold must carry it, unless the step has `onCancel: 'rerun'` and gets its result from the rerun.
  */
 export function lateResultBeforeHold(entry: JournalEntry, commands: readonly Command[]): JournalEntry | undefined {
   if (entry.kind !== 'stuck' || entry.late === undefined) return undefined;

@@ -4,8 +4,7 @@ import { hasErrorClass } from '../../core/base/error-class.js';
 import type { ErrorSubcode } from '../../core/base/error-subcodes.js';
 import { isError, toError } from '../../core/base/errors.js';
 import { findRefusedValue } from '../../core/base/refused-value.js';
-import { FORMAT_BY_FEATURE } from '../../core/records/journal-features.js';
-import { formatOfEntry, type CommandEntry, type JournalEntry } from '../../core/records/workflow-journal.js';
+import type { CommandEntry, JournalEntry } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import {
   isOperationFailure,
@@ -14,7 +13,6 @@ import {
   workflowMethodError,
 } from '../define/workflow-errors.js';
 import { describeCommand, type Command } from './command.js';
-import type { JournalFormat } from './journal-format.js';
 import { lastFinishedTurn } from './turns.js';
 
 interface MistakeHost {
@@ -31,24 +29,18 @@ export class Mistakes {
   /** The commands whose rejected values block the run. */
   rejectedCommands: readonly Command[] = [];
   readonly #host: MistakeHost;
-  readonly #format: JournalFormat;
   readonly #commandByRejection = new Map<unknown, Command>();
   readonly #correctionCountByAt = new Map<number, number>();
   #lastFinishedTurn = -1;
-  #hasBlocked = false;
-  /** A replay stops at the mistake, so it never applies the marker behind it. */
-  #isMarked = false;
 
-  constructor(host: MistakeHost, format: JournalFormat) {
+  constructor(host: MistakeHost) {
     this.#host = host;
-    this.#format = format;
   }
 
   /** Call when the replay begins. The run's status is no evidence, because a pause replaces `blocked`. */
   expect(journal: readonly JournalEntry[]): void {
     this.#lastFinishedTurn = lastFinishedTurn(journal, true);
     for (const entry of journal) {
-      this.#isMarked ||= formatOfEntry(entry) >= FORMAT_BY_FEATURE.blockedMistake;
       if (entry.kind !== 'command' || entry.corrects === undefined) continue;
       this.#correctionCountByAt.set(entry.corrects, (this.correctionCountOf(entry.corrects) ?? 0) + 1);
     }
@@ -59,17 +51,11 @@ export class Mistakes {
     return this.#correctionCountByAt.get(at);
   }
 
-  /** Returns the marker that keeps release 1.9.0 from running past the mistake, unless the journal has it. */
-  newMarkers(atMs: number): readonly CommandEntry[] {
-    return this.#hasBlocked && !this.#isMarked ? this.#format.requiredMarkers(atMs) : [];
-  }
-
   /** @returns false if the run has already gone past the mistake */
   block(problem: string | Error): boolean {
     const { turn, commands, recordedCommands } = this.#host;
     if (turn <= this.#lastFinishedTurn || commands.length < recordedCommands.length) return false;
     this.#host.problem ??= typeof problem === 'string' ? replayDivergedError(problem, 'WORKFLOW_MISTAKE') : problem;
-    this.#onBlocked();
     return true;
   }
 
@@ -109,7 +95,6 @@ export class Mistakes {
       return;
     }
     this.#host.blockOnMisuse(sentence, 'WORKFLOW_MISTAKE');
-    this.#onBlocked();
     throw replayDivergedError(sentence);
   }
 
@@ -124,11 +109,6 @@ export class Mistakes {
     if (!this.block(sentence)) return false;
     if (!wasBlocked) this.rejectedCommands = errors.flatMap((error) => this.#commandByRejection.get(error) ?? []);
     return true;
-  }
-
-  #onBlocked(): void {
-    this.#hasBlocked = true;
-    this.#format.require('blockedMistake');
   }
 }
 

@@ -1,5 +1,5 @@
 // Decides whether a run hashes the idempotency keys that no HTTP header can hold. Only a run without commands begins to do
-// so, because a provider may know the keys of any other. Its marker keeps release 1.9.0 from continuing with other keys.
+// so, because a provider may know the keys of any other. A marker records that decision for every later worker.
 import {
   createMarker,
   isCommandEntry,

@@ -113,13 +113,12 @@ export class StepEffectStores {
   toOutcome(result: StoredResult): RecordedOutcome {
     const { codec } = this.#options;
     const reason = JSON.stringify(codec ? encodeValue(result, codec) : result);
-    // Release 1.9.0 would take the value and drop the messages. With any other kind, it leaves the step in doubt.
-    if (result.messages !== undefined) return { version: 1, kind: 'poison', cause: 'poison', reason };
     return { version: 1, kind: 'skip', reason };
   }
 
   /** @throws PulseworkError STORE_FORMAT_UNKNOWN */
   toResult(outcome: RecordedOutcome): StoredResult {
+    // Release 2.0.0 stores a result with messages as `poison`.
     if (outcome.kind === 'skip' || outcome.kind === 'poison') {
       return decodeValue(JSON.parse(outcome.reason), this.#options.codec) as StoredResult;
     }

@@ -59,7 +59,7 @@ export async function twoReleases(
         ...options,
         store: release === current ? shared : storeOfRelease(release, shared),
       });
-      return { workflows, stop: () => stop(runtime) };
+      return { runtime, workflows, stop: () => stop(runtime) };
     },
     /** Returns a list that receives the payload of each later message on the topic. */
     watchTopic: async (topic: core.Topic<never>) => {

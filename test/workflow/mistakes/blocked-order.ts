@@ -30,14 +30,13 @@ export async function chargedOrder(ending: Ending, ...others: Definitions) {
       if (status !== 'blocked') await replayHistory(order, await started.handle().history());
       return status;
     },
-    /** Blocked retries and a restart change nothing, and release 1.9.0 leaves the run alone. */
+    /** Blocked retries and a restart change nothing. */
     async expectBlocked(remedy: string) {
       await started.statusAfter(minutes(25));
       await started.fleet.restart();
       expect(await started.statusAfter(minutes(25))).toBe('blocked');
       expect(await started.question()).toContain(remedy);
       expect(shop.effects).not.toContain('undo charge');
-      expect(await started.format()).toBe(8);
     },
   };
 }

@@ -233,19 +233,6 @@ describe('a retry that goes forward', () => {
     expect(shop.effects).toEqual(['charge', 'ship', 'charge', 'ship']);
   });
 
-  it.each<{ name: string; body: Body; format: number }>([
-    { name: 'a step', body: ship, format: 7 },
-    { name: "a child's step", body: (flow) => flow.child('shipping', null), format: 8 },
-  ])('from $name has format $format, because release 1.9.0 keeps only the keys of a run itself', async (each) => {
-    const { shop, handle, statusAfter, format } = await startShipping(each.body);
-    await statusAfter(minutes(15));
-    shop.silent.clear();
-
-    await handle().retry();
-
-    expect(await format()).toBe(each.format);
-  });
-
   it.each<{ name: string; body: Body }>([
     { name: 'a step', body: ship },
     { name: "a child's step", body: (flow) => flow.child('shipping', null) },

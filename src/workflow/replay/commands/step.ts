@@ -330,7 +330,7 @@ export class StepCommand extends Command {
   expectRerun(): boolean {
     if (!this.isRerunning || !this.#isEffectUnknown) return false;
     if (this.isAwaitedBySaga) return true;
-    // Release 1.9.0 takes the value of an aborted attempt for a result.
+    // Before the saga rules, the value of an aborted attempt counted as a result.
     return (this.hasResult ? this.context.sagaRule : this.context.settlingRule).adopt();
   }
 

@@ -1,6 +1,5 @@
 // Builds the outgoing messages of publishes and children.
 import { toError } from '../../../core/base/errors.js';
-import { KEPT_KEYS_EVENT_FORMAT } from '../../../core/records/workflow-codec.js';
 import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
 import { findRefusedValue } from '../../../core/base/refused-value.js';
 import type { Clock } from '../../../ports/clock.js';
@@ -183,7 +182,7 @@ export async function buildOutboxRow(
 function sagaFieldsOf({ isSaga }: Execution, { awaits, keptKey }: ChildCommand, { parent }: ParentCommand) {
   return {
     ...(isSaga && awaits === undefined && { parent: { ...parent, isSaga: true as const } }),
-    ...(keptKey && ({ v: KEPT_KEYS_EVENT_FORMAT, goesForward: true } as const)),
+    ...(keptKey && { goesForward: true }),
   };
 }
 

@@ -185,8 +185,8 @@ export class Inbox {
   }
 
   /**
-   * Whether a cancellation only repeats the one that the code has received. It is consumed, because a worker of 1.9.0
-   * would force it. One that follows a start stays, because it withdraws that start.
+   * Whether a cancellation only repeats the one that the code has received. It is consumed without an effect.
+   * One that follows a start stays, because it withdraws that start.
    */
   #isMereRepeat(item: InboxItem, seq: number, { lastCancelSeq, continues }: Execution): boolean {
     if (item.kind !== 'cancel' || item.isForced === true || lastCancelSeq === undefined || continues) return false;
