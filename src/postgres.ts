@@ -9,7 +9,6 @@ import { AsyncOutbox } from './runtime/effects/outbox.js';
 import type { ClientOf, PostgresPool, PostgresQuerier } from './stores/postgres/database/postgres-client.js';
 import {
   resolvePostgresAttemptOptions,
-  resolvePostgresEffectsOptions,
   resolvePostgresOptions,
   resolvePostgresOutboxOptions,
   type PostgresAttemptOptions,
@@ -92,7 +91,7 @@ export function postgresOutbox(options: PostgresOutboxOptions): AsyncOutbox<Post
 export function postgresEffects<Pool extends PostgresPool>(
   options: PostgresEffectsOptions<Pool>,
 ): EffectStore<ClientOf<Pool>> {
-  const settings = resolvePostgresEffectsOptions(options, systemClock);
+  const settings = resolvePostgresOptions('postgresEffects', options, systemClock);
   const store: EffectStore<object> = new PostgresEffectStore({
     ...settings,
     yieldToEventLoop: waitForRealEventLoopTurn,

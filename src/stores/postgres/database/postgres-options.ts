@@ -43,8 +43,6 @@ export interface PostgresOutboxOptions extends PostgresStoreOptions {
 export interface PostgresEffectsOptions<Pool extends PostgresPool = PostgresPool> extends PostgresStoreOptions {
   /** A `Pool` from `pg`. You are responsible for closing it. `tx` has the type of its clients. */
   readonly pool: Pool;
-  /** Has no effect, because `tx` is always guarded. `false` is rejected. */
-  readonly guardTransactions?: true | undefined;
 }
 
 const DEFAULT_SCHEMA = 'pulsework';
@@ -74,11 +72,6 @@ const OUTBOX_OPTIONS = {
   notify: option.boolean(),
 } satisfies OptionTable<PostgresOutboxOptions>;
 
-const EFFECTS_OPTIONS = {
-  ...STORE_OPTIONS,
-  guardTransactions: option.custom((check, _, value) => checkGuardIsOn(check, value)),
-} satisfies OptionTable<PostgresEffectsOptions>;
-
 /** @throws ConfigurationError listing every problem */
 export function resolvePostgresOptions(
   subject: string,
@@ -107,12 +100,6 @@ export function resolvePostgresOutboxOptions(
   return { ...settingsOf(options, systemClock), notifies: options.notify ?? true };
 }
 
-/** @throws ConfigurationError listing every problem */
-export function resolvePostgresEffectsOptions(options: PostgresEffectsOptions, systemClock: Clock): PostgresSettings {
-  assertValidOptions('postgresEffects', EFFECTS_OPTIONS, options, '{ pool }');
-  return settingsOf(options, systemClock);
-}
-
 function settingsOf(options: PostgresStoreOptions, systemClock: Clock): PostgresSettings {
   refuseIgnoredUrlSchema(options);
   const { pool, schema = DEFAULT_SCHEMA, clock = systemClock } = options;
@@ -128,13 +115,6 @@ function refuseIgnoredUrlSchema({ pool, schema }: PostgresStoreOptions): void {
   throw new ConfigurationError([
     `the PostgreSQL stores ignore "schema=${named}" in the pool's URL, so all environments in this database would share their workflows and messages; set the "schema" option of each store to "${DEFAULT_SCHEMA}" in the environment that keeps the stored data, and to a new name in each of the others`,
   ]);
-}
-
-function checkGuardIsOn(check: OptionChecker, value: unknown): void {
-  if (value === true) return;
-  check.problem(
-    '"guardTransactions" cannot be turned off, because tx always stands for one transaction; remove the option, set up connections in the "connect" event of the pool, and do not keep tx for later messages',
-  );
 }
 
 function checkSchemaName(check: OptionChecker, schema: unknown): void {
