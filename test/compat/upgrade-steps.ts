@@ -10,13 +10,4 @@ export interface UpgradeStep {
 
 export type BreakKind = 'sample' | 'example' | 'export' | 'name' | 'flag';
 
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [
-  {
-    heading: 'Signals and triggers',
-    breaks: ['sample docs/guides/scaling/0.ts', 'sample docs/guides/workflow-callbacks/provider-checkout.ts'],
-  },
-  {
-    heading: 'Custom workflow stores',
-    breaks: ['name guardsLastWrite', 'name keepsStartOptions', 'name listsNewestFirst', 'name updatesAttributes'],
-  },
-];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ heading: 'Transactions', breaks: ['name guardTransactions'] }];
