@@ -21,7 +21,7 @@ import { TEST_TIMEOUT_MS, compile, linkPackages, newProject, run } from './user-
 /** The packages that the samples and the examples import besides Pulsework. */
 const PACKAGES = [
   ...['@nestjs', '@opentelemetry', '@types/pg', '@valibot', 'ai', 'avsc', 'drizzle-orm', 'inversify', 'knex', 'libsql'],
-  ...['pg', 'pino', 'piscina', 'reflect-metadata', 'stripe', 'tsx', 'valibot', 'vitest'],
+  ...['kysely', 'pg', 'pino', 'piscina', 'reflect-metadata', 'stripe', 'tsx', 'valibot', 'vitest'],
 ];
 /** The manual quotes only the beginning of these names, which messages show whole. */
 const WHOLE_NAMES = new Map([['ProducerBlockedQuotaExceeded', 'ProducerBlockedQuotaExceededException']]);
@@ -111,7 +111,8 @@ describe("the last release's manual", { timeout: TEST_TIMEOUT_MS }, () => {
       if (output !== prints?.trim()) breaks.set(name, output);
     }
 
-    expect(printing.length).toBeGreaterThan(10);
+    // As many as the manual of 2.0.0 follows with "It prints:".
+    expect(printing).toHaveLength(7);
     expectOnlyListedBreaks('sample', breaks);
   });
 
