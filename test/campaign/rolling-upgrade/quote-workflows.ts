@@ -45,10 +45,7 @@ export function defineQuotes({ api, workflows, hasLatePatch }: QuoteDependencies
       // A kill can interrupt the step after its pause. Only an unpause runs that step again, which then pauses once more.
       const isUnfinished = record !== undefined && record.endedMs === undefined;
       if (isUnfinished && (isMeasured || record.error?.name === 'WorkflowPaused')) {
-        // This program also runs on releases without `unpause`.
-        const client = await workflows;
-        const method = Reflect.has(client, 'unpause') ? 'unpause' : 'resume';
-        await client[method]('quote', run.id);
+        await (await workflows).unpause('quote', run.id);
       }
       return isMeasured ? api.success() : api.defer(500);
     },
