@@ -10,7 +10,4 @@ export interface UpgradeStep {
 
 export type BreakKind = 'sample' | 'example' | 'export' | 'name' | 'flag';
 
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [
-  { heading: 'SQLite drivers', breaks: ['name better-sqlite3', 'name libsql'] },
-  { heading: 'Transactions', breaks: ['name guardTransactions'] },
-];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ heading: 'Transactions', breaks: ['name guardTransactions'] }];
