@@ -26,5 +26,5 @@ export function compiledCode(): string {
 }
 
 function compile(root: string, entryPoints: string[], outdir: string): void {
-  buildSync({ absWorkingDir: root, entryPoints, outbase: root, outdir, target: 'es2022', logLevel: 'error' });
+  buildSync({ absWorkingDir: root, entryPoints, outbase: root, outdir, target: 'es2025', logLevel: 'error' });
 }

@@ -18,10 +18,9 @@ const HOST = '127.0.0.1';
 const START_TIMEOUT_MS = 60_000;
 
 export function restateProblem(): string | undefined {
-  if (process.env[FOLDER_VARIABLE] === undefined) {
-    return `set ${FOLDER_VARIABLE} to a folder with @restatedev/restate-server and @restatedev/restate-sdk`;
-  }
-  return Number.parseInt(process.versions.node, 10) < 22 ? "Restate's SDK needs Node 22" : undefined;
+  return process.env[FOLDER_VARIABLE] === undefined
+    ? `set ${FOLDER_VARIABLE} to a folder with @restatedev/restate-server and @restatedev/restate-sdk`
+    : undefined;
 }
 
 /** Starts a server and a service, which end with this process. */
