@@ -9,8 +9,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 client_version=$(node -p 'require("./package.json").devDependencies["pulsar-client"]')
+# The client ships with libpulsar 4.2, but conda-forge has no build after this one.
 libpulsar_version=4.1.0
-cache="${XDG_CACHE_HOME:-$HOME/.cache}/pulsework/pulsar-client-$client_version-libpulsar-$libpulsar_version"
+cxx_standard=gnu++23
+cache="${XDG_CACHE_HOME:-$HOME/.cache}/pulsework/pulsar-client-$client_version-libpulsar-$libpulsar_version-$cxx_standard"
 prefix="$cache/libpulsar"
 package="$cache/node_modules/pulsar-client"
 # libpulsar needs a newer C++ library than some systems have, and Node loads the system's before any addon.
@@ -32,7 +34,7 @@ build() {
   echo '#define pulsar_message_get_replicated_from(message) nullptr' > "$prefix/include/before-4.2.h"
   cd "$package"
   NODE_DIR=$(node -p 'path.resolve(process.execPath, "../..")') \
-    CXXFLAGS="-I$prefix/include -include before-4.2.h" LDFLAGS="-L$prefix/lib -Wl,-rpath,$prefix/lib" \
+    CXXFLAGS="-std=$cxx_standard -I$prefix/include -include before-4.2.h" LDFLAGS="-L$prefix/lib -Wl,-rpath,$prefix/lib" \
     npm exec -c 'node-gyp rebuild --silent --jobs=max --nodedir="$NODE_DIR" -- -Dmodule_name=pulsar -Dmodule_path=lib/binding'
   # Writes the client's default TLS trust file, as its install script would.
   LD_PRELOAD="$preload" node GenCertFile.js
