@@ -29,11 +29,10 @@ export async function prepareTransactionalBroker(): Promise<string | undefined> 
 
 async function prepareJava(): Promise<string | undefined> {
   // Loaded here: the compiled code has no such files, and its processes do not prepare.
-  const { missingTools, brokerClassPath, javaPrograms } = (await import(`${SUPPORT}/artifacts.js`)) as typeof Artifacts;
+  const { missingTools, clientPrograms } = (await import(`${SUPPORT}/artifacts.js`)) as typeof Artifacts;
   const missing = await missingTools();
   if (missing !== undefined) return missing;
-  const classPath = await brokerClassPath();
-  process.env['PULSEWORK_BENCH_CLASS_PATH'] = `${await javaPrograms(classPath)}:${classPath}`;
+  process.env['PULSEWORK_BENCH_CLASS_PATH'] = await clientPrograms();
   process.env['PULSEWORK_BENCH_JAVA_LOG'] = fileURLToPath(new URL(`${SUPPORT}/log4j2-peer.xml`, import.meta.url));
   return undefined;
 }

@@ -1,7 +1,4 @@
 // Serves the remote steps on the topic "payments", as payments.py does.
-import com.fasterxml.jackson.databind.JsonNode;
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -16,9 +13,12 @@ import org.apache.pulsar.client.api.Producer;
 import org.apache.pulsar.client.api.PulsarClient;
 import org.apache.pulsar.client.api.SubscriptionInitialPosition;
 import org.apache.pulsar.client.api.SubscriptionType;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+import tools.jackson.databind.node.ObjectNode;
 
 public final class Payments {
-  private static final ObjectMapper JSON = new ObjectMapper();
+  private static final JsonMapper JSON = new JsonMapper();
 
   private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
   private final Map<String, Producer<byte[]>> producers = new HashMap<>();
@@ -28,7 +28,7 @@ public final class Payments {
     this.client = client;
   }
 
-  public static void main(String[] args) throws Exception {
+  static void main() throws Exception {
     String namespace = System.getenv().getOrDefault("PULSEWORK_NAMESPACE", "public/default");
     PulsarClient client = PulsarClient.builder().serviceUrl(System.getenv("PULSAR_URL")).build();
     Consumer<byte[]> consumer = client.newConsumer()
@@ -53,9 +53,9 @@ public final class Payments {
 
   private void serve(Message<byte[]> message) throws IOException, InterruptedException {
     JsonNode step = JSON.readTree(message.getProperty("pulsework-workflow-step"));
-    String key = step.get("idempotencyKey").asText();
+    String key = step.get("idempotencyKey").asString();
 
-    if (step.path("wantsReceipt").asBoolean() && !isExpired(message, step)) {
+    if (step.path("wantsReceipt").asBoolean(false) && !isExpired(message, step)) {
       reply(step, "begun", error("Receipt", "the handler has begun").put("hasBegun", true).put("onlyFor", "receipt"));
     }
     // The request can expire while the broker confirms the receipt.
@@ -93,12 +93,12 @@ public final class Payments {
     String eventId = prefix;
     for (String name : new String[] {"run", "at", "attempt"}) {
       payload.set(name, step.get(name));
-      eventId += "/" + step.get(name).asText();
+      eventId += "/" + step.get(name).asString();
     }
-    String id = step.get("id").asText();
+    String id = step.get("id").asString();
     ObjectNode event = JSON.createObjectNode().put("v", 1).put("id", id).put("kind", "step-done");
     event.put("eventId", eventId).set("payload", payload);
-    producer(step.get("replyTo").asText()).newMessage().key(id).value(JSON.writeValueAsBytes(event)).send();
+    producer(step.get("replyTo").asString()).newMessage().key(id).value(JSON.writeValueAsBytes(event)).send();
   }
 
   private Producer<byte[]> producer(String topic) throws IOException {

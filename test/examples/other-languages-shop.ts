@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { defineHandler, success, type Delivery } from 'pulsework';
@@ -17,10 +17,9 @@ import { createBank } from '../../examples/22-other-languages/bank.js';
 import { listen } from '../../examples/22-other-languages/listen.js';
 import { cancellations, order } from '../../examples/22-other-languages/order.js';
 import { workflowRoutes } from '../../examples/22-other-languages/routes.js';
-import { ROOT, textOf } from '../architecture/source-files.js';
+import { textOf } from '../architecture/source-files.js';
 import { bundledProgram } from '../support/process/bundled-program.js';
-import { brokerClassPath, javaPrograms } from '../support/servers/real-pulsar/artifacts.js';
-import { pythonWithClient } from '../support/servers/real-pulsar/client-peers.js';
+import { exampleClassPath, pythonWithClient } from '../support/servers/real-pulsar/client-peers.js';
 import type { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 
 export const CHARGE_TIMEOUT_MS = 2_000;
@@ -122,10 +121,8 @@ export async function openShop(pulsar: SharedPulsar, connectionString: string, l
 
 async function serviceCommand(language: 'python' | 'java'): Promise<string[]> {
   if (language === 'python') return [await pythonWithClient(), 'payments.py'];
-  const libraries = await brokerClassPath();
-  const classes = await javaPrograms(libraries, join(ROOT, 'examples/22-other-languages'));
   const quickStart = ['-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
-  return ['java', ...quickStart, '-cp', [classes, libraries].join(delimiter), 'Payments'];
+  return ['java', ...quickStart, '-cp', await exampleClassPath(), 'Payments'];
 }
 
 function writePythonSamples(): string {

@@ -1,8 +1,7 @@
 // Publishes the inputs and reads the results through the Java client, so that no verdict depends on Pulsework's own client.
-import { delimiter } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath, javaPrograms } from '../../support/servers/real-pulsar/artifacts.js';
+import { clientPrograms } from '../../support/servers/real-pulsar/artifacts.js';
 import { Peer } from '../../support/servers/real-pulsar/peer.js';
 import { INPUT, NAMESPACES, OUTPUTS, fullName, inputKey, outputsOf, type Numbered } from './workload.js';
 
@@ -32,12 +31,11 @@ export class Auditor {
   }
 
   static async start(serviceUrl: string, logFile: string): Promise<Auditor> {
-    const classPath = await brokerClassPath();
-    const programs = await javaPrograms(classPath, fileURLToPath(new URL('java', import.meta.url)));
+    const classPath = await clientPrograms(fileURLToPath(new URL('java', import.meta.url)));
     const args = [
       ...['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Dauditor.log=${logFile}`],
       `-Dlog4j.configurationFile=${fileURLToPath(new URL('java/log4j2.xml', import.meta.url))}`,
-      ...['-cp', [programs, classPath].join(delimiter), 'Auditor', serviceUrl],
+      ...['-cp', classPath, 'Auditor', serviceUrl],
     ];
     return new Auditor(new Peer('the auditor', 'java', args));
   }

@@ -35,6 +35,8 @@ const INTENDED_DIFFERENCES: Record<string, string[]> = {
     'CONNECT.featureFlags.supportsTopicWatchers: absent / true',
     'CONNECT.unknownBytes: 2 / 0',
   ],
+  'Java sends two fields of Pulsar 5 that the wire client does not define: auto_produce_bytes and consumer_instance_id.':
+    ['PRODUCER.unknownBytes: 2 / 0', 'SUBSCRIBE.unknownBytes: 40 / 0 (failover)'],
   'Any producer may later join a transaction, and Pulsar 3 needs to know in advance.': [
     'PRODUCER.txnEnabled: false / true',
   ],

@@ -11,11 +11,11 @@ import { withFileLock } from './file-lock.js';
 
 const HERE = fileURLToPath(new URL('.', import.meta.url));
 const POM = join(HERE, 'pom.xml');
-const JAVA_SOURCES = join(HERE, 'java');
+const CLIENT_FOLDER = join(HERE, 'java');
 const JAVA_VERSION = 25;
 
 /** Named with its version: the default version of a Maven goal depends on the installation. */
-const CLASS_PATH_GOAL = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
+const CLASS_PATH_GOAL = 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath';
 
 /** A cold download takes about 80 s on an idle machine. */
 const DOWNLOAD_LIMIT_MS = 900_000;
@@ -37,8 +37,28 @@ export async function missingTools(): Promise<string | undefined> {
     : `no broker: put JDK ${JAVA_VERSION} or later and Maven on PATH to start one, or name one in PULSAR_URL`;
 }
 
-/** Returns the class path of the broker and client. Runs Maven only if the pom has changed or a jar is missing. */
-export async function brokerClassPath(pom: string = POM): Promise<string> {
+export function brokerClassPath(): Promise<string> {
+  return classPathOf(POM);
+}
+
+/** Compiles the main class of a standalone broker, unless it is cached. The class runs on every version. */
+export async function brokerPrograms(): Promise<string> {
+  return javaPrograms(await brokerClassPath(), join(HERE, 'broker'));
+}
+
+/** The class path of the official Java client. */
+export function clientClassPath(): Promise<string> {
+  return classPathOf(join(CLIENT_FOLDER, 'pom.xml'));
+}
+
+/** Compiles the programs in a folder against the Java client, unless they are cached. Returns the class path that runs them. */
+export async function clientPrograms(sourceFolder: string = CLIENT_FOLDER): Promise<string> {
+  const libraries = await clientClassPath();
+  return [await javaPrograms(libraries, sourceFolder), libraries].join(delimiter);
+}
+
+/** Returns the class path of a pom's dependencies. Runs Maven only if the pom has changed or a jar is missing. */
+export async function classPathOf(pom: string): Promise<string> {
   const folder = join(cacheFolder(), `real-pulsar-${digestOf([await readFile(pom)])}`);
   const file = join(folder, 'class-path.txt');
   const known = await readClassPath(file);
@@ -67,13 +87,13 @@ export async function oldBrokerClassPath(): Promise<string> {
   const text = (await readFile(POM, 'utf8')).replaceAll('4.0.7', '3.3.5');
   await writeFile(pom, text.replace('<exclusions>', `<exclusions>${excluded}`));
   const jarsOf = (pattern: RegExp): string[] => current.filter((jar) => pattern.test(jar));
-  return [...jarsOf(/fasterxml/), await brokerClassPath(pom), ...jarsOf(/opentelemetry|prometheus-metrics/)].join(
+  return [...jarsOf(/fasterxml/), await classPathOf(pom), ...jarsOf(/opentelemetry|prometheus-metrics/)].join(
     delimiter,
   );
 }
 
 /** Compiles the Java programs in a folder, unless they are cached, and returns the folder of class files. */
-export async function javaPrograms(classPath: string, sourceFolder: string = JAVA_SOURCES): Promise<string> {
+export async function javaPrograms(classPath: string, sourceFolder: string): Promise<string> {
   const sources = (await readdir(sourceFolder, { recursive: true })).filter((name) => name.endsWith('.java')).sort();
   const paths = sources.map((name) => join(sourceFolder, name));
   const texts = await Promise.all(paths.map((path) => readFile(path)));

@@ -1,18 +1,19 @@
-// Starts the official Java and Python clients. Java uses the broker's class path, and Python a cached virtual
-// environment.
+// Starts the official Java and Python clients. Python uses a cached virtual environment.
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath, cacheFolder, javaPrograms } from './artifacts.js';
+import { cacheFolder, classPathOf, clientPrograms, javaPrograms } from './artifacts.js';
 import { withFileLock } from './file-lock.js';
 import { Peer } from './peer.js';
 import { runTool } from './processes.js';
 import { PulsarPeer } from './pulsar-peer.js';
 
+/** `pulsar-client` has no build for Python 3.15, so `.python-version` selects 3.14. */
 const PYTHON_PACKAGES = ['pulsar-client==3.13.0', 'fastavro==1.16.0'];
 const PYTHON_PROGRAM = fileURLToPath(new URL('pulsar_peer.py', import.meta.url));
 const LOG_SETTINGS = fileURLToPath(new URL('log4j2-peer.xml', import.meta.url));
+const EXAMPLE = fileURLToPath(new URL('../../../../examples/22-other-languages', import.meta.url));
 const INSTALL_LIMIT_MS = 300_000;
 
 export async function startJavaPeer(): Promise<PulsarPeer> {
@@ -20,12 +21,16 @@ export async function startJavaPeer(): Promise<PulsarPeer> {
 }
 
 export async function startJavaProgram(mainClass: string): Promise<Peer> {
-  const classPath = await brokerClassPath();
-  const programs = await javaPrograms(classPath);
   const memory = ['-Xmx128m', '-XX:MaxDirectMemorySize=128m'];
   const quickStart = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Dlog4j.configurationFile=${LOG_SETTINGS}`];
-  const program = ['-cp', [programs, classPath].join(delimiter), mainClass];
+  const program = ['-cp', await clientPrograms(), mainClass];
   return new Peer('the Java peer', 'java', [...memory, ...quickStart, ...program]);
+}
+
+/** Compiles the example's Java service against the libraries of its own pom, unless it is cached. */
+export async function exampleClassPath(): Promise<string> {
+  const libraries = await classPathOf(join(EXAMPLE, 'pom.xml'));
+  return [await javaPrograms(libraries, EXAMPLE), libraries].join(delimiter);
 }
 
 export async function startPythonPeer(): Promise<PulsarPeer> {

@@ -1,6 +1,6 @@
 // Downloads and compiles the Python and Java programs that the integration tests talk to, unless they are cached.
-import { brokerClassPath, javaPrograms } from './artifacts.js';
-import { pythonMissing, pythonWithClient } from './client-peers.js';
+import { brokerPrograms, clientPrograms } from './artifacts.js';
+import { exampleClassPath, pythonMissing, pythonWithClient } from './client-peers.js';
 import { buildCorpus } from './corpus/corpus-peers.js';
 import { installProxy } from './proxy/pulsar-proxy.js';
 import { schemaPeerClassPath } from './schemas/schema-peers.js';
@@ -10,8 +10,10 @@ export async function installPythonPeers(): Promise<void> {
 }
 
 export async function installJavaPeers(): Promise<void> {
-  await javaPrograms(await brokerClassPath());
+  await brokerPrograms();
+  await clientPrograms();
   await schemaPeerClassPath();
   await buildCorpus();
+  await exampleClassPath();
   await installProxy();
 }

@@ -2,7 +2,7 @@
 // process ends, even after a kill.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { brokerClassPath, javaPrograms, oldBrokerClassPath } from './artifacts.js';
+import { brokerClassPath, brokerPrograms, oldBrokerClassPath } from './artifacts.js';
 import { BrokerFolder, removeOrphanedBrokers } from './broker-folder.js';
 import { BrokerProcess, BrokerStartError, type BrokerLaunch } from './broker-process.js';
 import { brokerSettings, type BrokerPorts, type BrokerSettingsOptions, type ProxyPorts } from './broker-settings.js';
@@ -34,7 +34,7 @@ const DEFAULT_MEMORY_MB = 768;
 export async function startPulsar(options: PulsarOptions = {}, placement: PulsarPlacement = {}): Promise<RealPulsar> {
   removeOrphanedBrokers();
   const classPath = await (options.version === '3.3.5' ? oldBrokerClassPath() : brokerClassPath());
-  const programs = await javaPrograms(await brokerClassPath());
+  const programs = await brokerPrograms();
   for (let tries = 1; ; tries += 1) {
     const folder = placement.folder ?? BrokerFolder.create();
     const ports = await choosePorts(options.proxies ?? DEFAULT_PROXIES);

@@ -2,11 +2,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath } from '../artifacts.js';
+import { classPathOf } from '../artifacts.js';
 
 /** Writes `pulsar-admin` into a folder, and downloads its jars unless they are cached. It calls `PULSAR_ADMIN_URL`. */
 export async function installAdminTool(folder: string): Promise<void> {
-  const classPath = await brokerClassPath(fileURLToPath(new URL('pom.xml', import.meta.url)));
+  const classPath = await classPathOf(fileURLToPath(new URL('pom.xml', import.meta.url)));
   const settings = join(folder, 'client.conf');
   writeFileSync(settings, '');
   const script = [

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The `pulsar-admin` command of Pulsar 4.0.8. -->
+<!-- The `pulsar-admin` command of Pulsar. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>pulsework.test</groupId>
@@ -10,7 +10,7 @@
     <dependency>
       <groupId>org.apache.pulsar</groupId>
       <artifactId>pulsar-client-tools</artifactId>
-      <version>4.0.8</version>
+      <version>5.0.2</version>
     </dependency>
   </dependencies>
 </project>

@@ -30,7 +30,7 @@
     <dependency>
       <groupId>org.bouncycastle</groupId>
       <artifactId>bcprov-jdk18on</artifactId>
-      <version>1.78.1</version>
+      <version>1.87</version>
     </dependency>
   </dependencies>
 </project>

@@ -5,6 +5,8 @@ import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import com.google.protobuf.Descriptors;
 import com.google.protobuf.DynamicMessage;
 import com.google.protobuf.util.JsonFormat;
+import java.io.BufferedInputStream;
+import java.io.ByteArrayInputStream;
 import java.math.*;
 import java.nio.ByteBuffer;
 import java.time.*;
@@ -47,8 +49,10 @@ public class CorpusPeer {
       case "encode" -> Samples.avroBytes(request.get("writer").asText(), request.get("value").asText());
       default -> {
         var reader = Samples.avroSchema(request.get("reader").asText());
+        // If it knows the length of the input, Avro 1.12.2 rejects an array whose items are shorter than the reader's type.
+        var input = new BufferedInputStream(new ByteArrayInputStream(request.get("bytes").binaryValue()));
         var datum = new GenericDatumReader<>(Samples.avroSchema(request.get("writer").asText()), reader)
-            .read(null, DecoderFactory.get().binaryDecoder(request.get("bytes").binaryValue(), null));
+            .read(null, DecoderFactory.get().directBinaryDecoder(input, null));
         yield JSON.writeValueAsString(fromAvro(datum, reader));
       }
     };

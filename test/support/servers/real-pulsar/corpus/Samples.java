@@ -101,7 +101,7 @@ final class Samples {
   }
 
   @SuppressWarnings("unchecked")
-  static <T extends GeneratedMessageV3> Sample<T> protobuf(T message) {
+  static <T extends GeneratedMessage> Sample<T> protobuf(T message) {
     return new Sample<>(Schema.PROTOBUF_NATIVE((Class<T>) message.getClass()), message);
   }
 

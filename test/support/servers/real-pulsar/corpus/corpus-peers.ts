@@ -2,7 +2,7 @@
 import { chmod, copyFile, mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath, cacheFolder, javaPrograms } from '../artifacts.js';
+import { cacheFolder, classPathOf, clientClassPath, javaPrograms } from '../artifacts.js';
 import { pythonWithClient } from '../client-peers.js';
 import { Peer } from '../peer.js';
 import { runTool } from '../processes.js';
@@ -18,8 +18,8 @@ export interface Corpus {
 
 /** Runs `protoc`, and compiles its classes with the Java peer unless they are cached. */
 export async function buildCorpus(): Promise<Corpus> {
-  const [compiler = '', ...connect] = (await brokerClassPath(join(HERE, 'pom.xml'))).split(delimiter);
-  const jars = (await brokerClassPath()).split(delimiter);
+  const [compiler = '', ...connect] = (await classPathOf(join(HERE, 'pom.xml'))).split(delimiter);
+  const jars = (await clientClassPath()).split(delimiter);
   const folder = await mkdtemp(join(cacheFolder(), 'corpus-'));
   try {
     const protoc = join(folder, 'protoc');
@@ -44,7 +44,9 @@ export async function buildCorpus(): Promise<Corpus> {
 
 export function javaCorpusPeer({ classPath }: Corpus, serviceUrl: string): Peer {
   const logging = `-Dlog4j.configurationFile=${join(HERE, '../log4j2-peer.xml')}`;
-  const flags = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', logging];
+  // `Schema.PROTOBUF` derives an Avro schema, for which Avro loads only the classes of trusted packages.
+  const trusted = '-Dorg.apache.avro.SERIALIZABLE_PACKAGES=shop.v1';
+  const flags = ['-Xmx192m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', logging, trusted];
   return new Peer('the Java corpus peer', 'java', [...flags, '-cp', classPath, 'CorpusPeer', serviceUrl]);
 }
 

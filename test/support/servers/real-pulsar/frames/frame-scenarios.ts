@@ -1,8 +1,7 @@
 // Operations that the wire client and the Java client both perform. FrameScenarios.java has the same ones.
-import { delimiter } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { WireClient, WireConsumerOptions, WireReaderOptions } from '../../../../../src/wire.js';
-import { brokerClassPath, javaPrograms } from '../artifacts.js';
+import { clientPrograms } from '../artifacts.js';
 import { runTool } from '../processes.js';
 
 type PublisherOptions = Parameters<WireClient['publisher']>[1];
@@ -12,8 +11,7 @@ const path = (relative: string): string => fileURLToPath(new URL(relative, impor
 
 /** @param args the name, service URL and topic of each scenario. */
 export async function runJavaScenarios(args: readonly string[]): Promise<void> {
-  const libraries = await brokerClassPath();
-  const classPath = [await javaPrograms(libraries, path('.')), libraries].join(delimiter);
+  const classPath = await clientPrograms(path('.'));
   const flags = [
     '-Xmx128m',
     '-XX:+UseSerialGC',

@@ -1,5 +1,8 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Pulsar Proxy 4.0.8. These jars go before the broker's class path, which supplies their dependencies. -->
+<!--
+  Pulsar Proxy 4.0.8. These jars go before the broker's class path, which supplies their dependencies.
+  The proxy therefore stays on the broker's release line, and jetty-proxy on the broker's version of Jetty.
+-->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>pulsework.test</groupId>
@@ -46,7 +49,7 @@
     <dependency>
       <groupId>com.github.seancfoley</groupId>
       <artifactId>ipaddress</artifactId>
-      <version>5.5.0</version>
+      <version>5.6.2</version>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
   </dependencies>

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { delimiter } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath, javaPrograms } from '../artifacts.js';
+import { brokerClassPath, classPathOf, javaPrograms } from '../artifacts.js';
 import { BrokerFolder } from '../broker-folder.js';
 import type { BrokerLaunch, BrokerProcess } from '../broker-process.js';
 import { freePorts } from '../free-ports.js';
@@ -24,7 +24,7 @@ const path = (relative: string): string => fileURLToPath(new URL(relative, impor
 
 /** Downloads and compiles the proxy, unless it is cached. */
 export async function installProxy(): Promise<Pick<BrokerLaunch, 'classPath' | 'programs'>> {
-  const classPath = [await brokerClassPath(path('pom.xml')), await brokerClassPath()].join(delimiter);
+  const classPath = [await classPathOf(path('pom.xml')), await brokerClassPath()].join(delimiter);
   return { classPath, programs: await javaPrograms(classPath, path('.')) };
 }
 

@@ -1,16 +1,14 @@
 // Starts the Java and Python clients that write and read sample values with schemas.
-import { delimiter } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { brokerClassPath, javaPrograms } from '../artifacts.js';
+import { clientPrograms } from '../artifacts.js';
 import { pythonWithClient } from '../client-peers.js';
 import { Peer } from '../peer.js';
 
 const path = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url));
 
 /** Compiles the Java peer unless it is cached. */
-export async function schemaPeerClassPath(): Promise<string> {
-  const libraries = await brokerClassPath();
-  return [await javaPrograms(libraries, path('.')), libraries].join(delimiter);
+export function schemaPeerClassPath(): Promise<string> {
+  return clientPrograms(path('.'));
 }
 
 export async function javaSchemaPeer(serviceUrl: string): Promise<Peer> {
