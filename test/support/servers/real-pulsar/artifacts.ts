@@ -13,6 +13,7 @@ const HERE = fileURLToPath(new URL('.', import.meta.url));
 const POM = join(HERE, 'pom.xml');
 const CLIENT_FOLDER = join(HERE, 'java');
 const JAVA_VERSION = 25;
+const MAVEN_VERSION = '3.10';
 
 /** Named with its version: the default version of a Maven goal depends on the installation. */
 const CLASS_PATH_GOAL = 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath';
@@ -32,9 +33,11 @@ export async function missingTools(): Promise<string | undefined> {
   const tools = ['java', 'javac', 'mvn'];
   const [java, javac, maven] = await Promise.all(tools.map((tool) => runTool(tool, ['--version']).catch(() => '')));
   const isNewEnough = (output = ''): boolean => Number(/^\w+ (\d+)/m.exec(output)?.[1]) >= JAVA_VERSION;
-  return isNewEnough(java) && isNewEnough(javac) && maven !== ''
+  const mavenVersion = /Apache Maven ([\d.]+)/.exec(maven ?? '')?.[1] ?? '0';
+  const hasMaven = mavenVersion.localeCompare(MAVEN_VERSION, 'en', { numeric: true }) >= 0;
+  return isNewEnough(java) && isNewEnough(javac) && hasMaven
     ? undefined
-    : `no broker: put JDK ${JAVA_VERSION} or later and Maven on PATH to start one, or name one in PULSAR_URL`;
+    : `no broker: put at least JDK ${JAVA_VERSION} and Maven ${MAVEN_VERSION} on PATH to start one, or name one in PULSAR_URL`;
 }
 
 export function brokerClassPath(): Promise<string> {
