@@ -11,7 +11,8 @@ export async function installAdminTool(folder: string): Promise<void> {
   writeFileSync(settings, '');
   const script = [
     '#!/bin/sh',
-    `exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m -Dslf4j.internal.verbosity=ERROR -cp '${classPath}' \\`,
+    `exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m --enable-native-access=ALL-UNNAMED \\`,
+    `  -Dslf4j.internal.verbosity=ERROR -cp '${classPath}' \\`,
     `  org.apache.pulsar.admin.cli.PulsarAdminTool '${settings}' --admin-url "\${PULSAR_ADMIN_URL:?}" "$@"`,
     '',
   ];
