@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path';
 import process from 'node:process';
 import { ROOT } from './step.mjs';
 
-const CHECKOUT_FIELDS = ['scripts', 'devDependencies', 'overrides', 'allowScripts'];
+const CHECKOUT_FIELDS = ['scripts', '//', 'devDependencies', 'overrides', 'allowScripts'];
 /** npm packs these although `files` does not list them. */
 const IMPLICIT_FILES = ['README.md', 'LICENSE'];
 
