@@ -9,6 +9,9 @@ export interface Manifest {
   readonly name?: string;
   readonly version?: string;
   readonly type?: string;
+  readonly engines?: Readonly<Record<string, string>>;
+  /** Such as "pnpm@12.0.0", if it is valid. */
+  readonly packageManager?: unknown;
   readonly scripts?: Readonly<Record<string, string>>;
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly peerDependencies?: Readonly<Record<string, string>>;

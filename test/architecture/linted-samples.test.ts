@@ -1,5 +1,6 @@
 // The lint rules agree with the manual, the examples and the new project.
 import { beforeAll, expect, it } from 'vitest';
+import { NPM } from '../../src/cli/package-managers.js';
 import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
 import { announcedProblems, lintWithOxlint, type Problem } from '../support/oxlint.js';
 import { codeSpans, documentSamples, sectionOf, tableRows } from './markdown.js';
@@ -59,7 +60,10 @@ it.each(mistakes)('in a new project, $rule reports $title, and accepts the corre
 it('the lint reference shows the rules and the oxlint version of a new project', () => {
   const setup = sectionOf('docs/reference/lint-rules.md', 'Set up the lint rules');
   const shown = JSON.parse(/```json\n(.*?)```/s.exec(setup)?.[1] ?? '') as { rules: object };
-  const { jsPlugins, rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!) as Record<string, unknown>;
+  const { jsPlugins, rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles(NPM)['.oxlintrc.json']!) as Record<
+    string,
+    unknown
+  >;
 
   expect(shown).toEqual({ jsPlugins, rules });
   expect(new Set(mistakes.map(({ rule }) => `pulsework/${rule}`))).toEqual(new Set(Object.keys(shown.rules)));

@@ -14,6 +14,7 @@ import { z } from 'zod';
 import type { ProcessHost } from '../../src/cli/host.js';
 import { Output } from '../../src/cli/output.js';
 import { showRehearsalProgress } from '../../src/cli/rehearsal-output.js';
+import { NPM } from '../../src/cli/package-managers.js';
 import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
 import { textOf } from '../architecture/source-files.js';
 import { forkableProgram } from '../support/process/forkable-program.js';
@@ -219,5 +220,5 @@ it('the progress bar fills with the checked runs', () => {
 });
 
 it('the deploy script of a new project tests and rehearses before the rollout', () => {
-  expect(DEFAULT_TEMPLATE.scripts['deploy']).toMatch(/^npm test && pulsework rehearse --strict && kubectl apply /);
+  expect(DEFAULT_TEMPLATE.scripts(NPM)['deploy']).toMatch(/^npm test && pulsework rehearse --strict && kubectl apply /);
 });

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
+import { NPM } from '../../src/cli/package-managers.js';
 import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
 import { ROOT } from './repository-root.js';
 
@@ -29,7 +30,7 @@ export async function lintWithOxlint(files: Readonly<Record<string, string>>): P
   try {
     const all = {
       ...files,
-      '.oxlintrc.json': DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!,
+      '.oxlintrc.json': DEFAULT_TEMPLATE.settingsFiles(NPM)['.oxlintrc.json']!,
       'node_modules/pulsework/package.json': '{ "type": "module", "exports": { "./eslint": "./eslint.js" } }',
     };
     for (const [path, text] of Object.entries(all)) {

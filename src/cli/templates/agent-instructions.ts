@@ -1,12 +1,13 @@
 // The AGENTS.md of a new project, which coding assistants read.
+import type { PackageManager } from '../package-managers.js';
 
-export const AGENT_INSTRUCTIONS = `# Working in this project
+export const agentInstructions = (manager: PackageManager): string => `# Working in this project
 
 This service uses Pulsework, a framework for Apache Pulsar handlers and durable workflows.
 Look up its API in the installed manual: \`node_modules/pulsework/llms.txt\` lists the
 pages in \`node_modules/pulsework/docs\`.
 
-Run \`npm run check\` and \`npm test\` after each change.
+Run \`${manager.name} run check\` and \`${manager.test}\` after each change.
 
 ## Rules for workflow code
 

@@ -1,9 +1,10 @@
 // `manifest`: two releases of the manifest that `pulsework init` writes, in a namespace at the `restricted` level.
-import { DEPLOYMENT_FILES } from '../../../src/cli/templates/deployment.js';
+import { NPM } from '../../../src/cli/package-managers.js';
+import { deploymentFiles } from '../../../src/cli/templates/deployment.js';
 import type { Campaign } from '../campaign.js';
 import { ApiServer, missingPrograms } from './api-server.js';
 
-const MANIFEST = DEPLOYMENT_FILES['deploy/kubernetes.yaml']!;
+const MANIFEST = deploymentFiles(NPM)['deploy/kubernetes.yaml']!;
 
 interface Workload {
   readonly kind: string;

@@ -1,6 +1,7 @@
 // The lint rules in oxlint. test/consumer runs the same cases in ESLint.
 import plugin from 'pulsework/eslint';
 import { beforeAll, expect, it } from 'vitest';
+import { NPM } from '../../../src/cli/package-managers.js';
 import { DEFAULT_TEMPLATE } from '../../../src/cli/templates/default.js';
 import { LINT_CASES } from '../../support/fixtures/lint-cases.js';
 import { announcedProblems, lintWithOxlint, type Problem } from '../../support/oxlint.js';
@@ -44,7 +45,7 @@ it.each([
 });
 
 it('a new project enables the rules of the recommended config, and the later ones', () => {
-  const { rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles['.oxlintrc.json']!) as { rules: object };
+  const { rules } = JSON.parse(DEFAULT_TEMPLATE.settingsFiles(NPM)['.oxlintrc.json']!) as { rules: object };
   const later = { 'pulsework/no-environment-read': 'error', 'pulsework/no-unused-outcome': 'error' };
 
   expect(rules).toEqual({ ...plugin.configs.recommended.rules, ...later });
