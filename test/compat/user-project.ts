@@ -32,7 +32,7 @@ export function newProject(parent: string, otherOptions: object = {}): string {
   const project = mkdtempSync(join(parent, 'project-'));
   const compilerOptions = {
     strict: true,
-    target: 'es2023',
+    target: 'es2026',
     module: 'nodenext',
     types: ['node'],
     experimentalDecorators: true,

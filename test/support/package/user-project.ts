@@ -38,7 +38,7 @@ export class UserProject {
       declaration: true,
       noEmit: true,
       module: 'nodenext',
-      target: 'es2023',
+      target: 'es2025',
       types: ['node'],
       experimentalDecorators: true,
       skipLibCheck: true,

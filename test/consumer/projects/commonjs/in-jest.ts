@@ -18,7 +18,9 @@ it('Jest loads every entry point whose peer dependencies are installed', () => {
       return /Cannot find module '(?!\.|pulsework)/.test(String(error)) ? [] : `${entry}: ${String(error)}`;
     }
   });
-  expect(failures).toEqual([]);
+  // Inversify is only an ES module, which Jest can require only with the flag.
+  const inversifyFailure = expect.stringMatching(/^pulsework\/inversify: .*ES Module: .*node_modules.inversify/);
+  expect(failures).toEqual(process.execArgv.includes('--experimental-vm-modules') ? [] : [inversifyFailure]);
 });
 
 it('error rules match errors thrown by Node itself under Jest', async () => {

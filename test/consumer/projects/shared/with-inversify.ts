@@ -1,4 +1,4 @@
-// Injection by type, message scope and workflow classes, on the project's version of Inversify.
+// Injection by type, message scope and workflow classes, with Inversify.
 import 'reflect-metadata';
 import { deepStrictEqual, rejects } from 'node:assert';
 import { Container, inject, injectable } from 'inversify';
@@ -70,8 +70,7 @@ class Shipping {
 
 /** The search for disposable services finds `Connection`, and does not create the auto-bound singleton again. */
 async function startWorkflowWorker(): Promise<void> {
-  const optionsOfAllVersions = { defaultScope: 'Singleton', autoBindInjectable: true, autobind: true } as const;
-  const container = new Container(optionsOfAllVersions);
+  const container = new Container({ defaultScope: 'Singleton', autobind: true });
   container.bind(Connection).toSelf().inRequestScope();
   const warnings: { services?: string[] }[] = [];
   const kit = await testRuntime({
