@@ -1,10 +1,9 @@
-// Packs the working tree once, and installs it into copies of the projects in ./projects, outside the checkout.
+// Installs the packed package into copies of the projects in ./projects, outside the checkout.
 import { execFile } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { TARBALL_OF_RUN } from '../support/package/packed-package.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PROJECTS = ['commonjs', 'esm'] as const;
@@ -55,7 +54,11 @@ export function run(cwd: string, command: string, ...args: string[]): Promise<st
 
 export class ConsumerLab {
   readonly #folder = mkdtempSync(join(tmpdir(), 'pulsework-consumer-'));
-  #tarball = TARBALL_OF_RUN;
+  readonly #tarball: string;
+
+  constructor(tarball: string) {
+    this.#tarball = tarball;
+  }
 
   /** Installs each project from its lock file, and compiles it in both decorator modes. */
   async prepare(): Promise<void> {
@@ -69,7 +72,6 @@ export class ConsumerLab {
 
   /** @param otherParts further folders of ./projects to copy into it. @returns the folder of the project */
   async install(name: string, ...otherParts: string[]): Promise<string> {
-    this.#tarball ??= await pack(this.#folder);
     const project = join(this.#folder, name);
     for (const part of [...otherParts, name]) {
       cpSync(join(ROOT, 'test/consumer/projects', part), project, { recursive: true });
@@ -79,8 +81,8 @@ export class ConsumerLab {
     return project;
   }
 
-  run({ project, args }: Pick<Setup, 'project' | 'args'>, node: string = process.execPath): Promise<string> {
-    return run(join(this.#folder, project), node, ...args);
+  run({ project, args }: Pick<Setup, 'project' | 'args'>): Promise<string> {
+    return run(join(this.#folder, project), process.execPath, ...args);
   }
 
   write(project: Setup['project'], path: string, text: string): void {

@@ -2,12 +2,13 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { LINT_CASES } from '../support/fixtures/lint-cases.js';
 import { announcedProblems } from '../support/oxlint.js';
+import { TARBALL_OF_RUN } from '../support/package/packed-package.js';
 import { ConsumerLab, TIMEOUT_MS } from './consumer-lab.js';
 import { SETUPS } from './setups.js';
 
 let lab: ConsumerLab;
 
-beforeAll(() => (lab = new ConsumerLab()).prepare(), TIMEOUT_MS);
+beforeAll(() => (lab = new ConsumerLab(TARBALL_OF_RUN!)).prepare(), TIMEOUT_MS);
 afterAll(() => lab.remove(), TIMEOUT_MS);
 
 it.each(SETUPS.map((setup) => [setup.title, setup] as const))(
@@ -31,7 +32,7 @@ it.each(['import', 'commonjs', 'esm-bundle', 'cjs-bundle'])(
   },
 );
 
-it('ESLint with TypeScript 5.9 reports the same mistakes as oxlint', { timeout: TIMEOUT_MS }, async () => {
+it('ESLint with TypeScript 6 reports the same mistakes as oxlint', { timeout: TIMEOUT_MS }, async () => {
   const sources = Object.values(LINT_CASES);
   lab.write('commonjs', 'lint-cases.json', JSON.stringify(sources));
 

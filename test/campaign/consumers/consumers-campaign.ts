@@ -1,47 +1,63 @@
-// Runs the consumer suite on other versions of Node, and the package on Deno, Bun and Next.js.
-import { execFileSync } from 'node:child_process';
-import { delimiter } from 'node:path';
-import { ConsumerLab, TIMEOUT_MS } from '../../consumer/consumer-lab.js';
-import { SETUPS } from '../../consumer/setups.js';
+// Creates a new project with each package manager from each source, and runs the package on Deno, Bun and Next.js.
+import { pathToFileURL } from 'node:url';
+import { ConsumerLab } from '../../consumer/consumer-lab.js';
+import { checkImage, checkScripts, createProject, type Manager } from '../../consumer/new-project.js';
 import { postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import type { Campaign } from '../campaign.js';
+import { NewestLab } from '../newest/newest-lab.js';
 import { RUNTIME_CHECKS, runCheck } from './other-runtimes.js';
 
-const nodes = (process.env['PULSEWORK_NODES'] ?? '').split(delimiter).filter((path) => path !== '');
-const versionOf = (node: string): string => execFileSync(node, ['--version'], { encoding: 'utf8' }).trim();
+const MANAGERS: readonly Manager[] = ['npm', 'pnpm'];
 
 export const consumersCampaign: Campaign = {
   name: 'consumers',
-  says: 'the packed package works in every supported toolchain, on each Node binary in PULSEWORK_NODES, and on Deno, Bun and Next.js',
+  says: 'a new project works with npm and pnpm, from the tarball and from git, and the package runs on Deno, Bun and Next.js',
   defaultRuns: 1,
-  runLimitMs: TIMEOUT_MS,
-  setUp: async () =>
-    nodes.length > 0
-      ? postgresMissing()
-      : `set PULSEWORK_NODES to the absolute paths of Node 22 and 24, separated by "${delimiter}"`,
+  runLimitMs: 1_800_000,
+  setUp: async () => postgresMissing(),
   async run() {
-    const lab = new ConsumerLab();
-    const violations: string[] = [];
+    const lab = new NewestLab(undefined);
     try {
-      await lab.prepare();
-      for (const node of nodes) {
-        for (const setup of SETUPS) {
-          const problem = await lab
-            .run(setup, node)
-            .then((output) => (setup.output.test(output) ? undefined : `printed ${output}`), String);
-          if (problem !== undefined) violations.push(`${setup.title} on Node ${versionOf(node)}: ${problem}`);
-        }
-      }
-      const project = await lab.install('runtimes');
-      for (const [name, check] of Object.entries(RUNTIME_CHECKS)) {
-        const problem = await runCheck(check, project);
-        if (problem !== undefined) violations.push(`${name}: ${problem}`);
-      }
-      return violations;
+      return [...(await tryNewProjects(lab)), ...(await tryRuntimes(await lab.packed()))];
     } finally {
       lab.remove();
     }
   },
-  summary: () =>
-    `${SETUPS.length} set-ups on Node ${nodes.map(versionOf).join(' and ')}; ${Object.keys(RUNTIME_CHECKS).join(', ')}`,
+  summary: () => `new projects with ${MANAGERS.join(' and ')}; ${Object.keys(RUNTIME_CHECKS).join(', ')}`,
 };
+
+/** @returns the failures */
+async function tryNewProjects(lab: NewestLab): Promise<string[]> {
+  await lab.installNewestNpm();
+  lab.linkPnpm();
+  const sources = { 'the tarball': await lab.packed(), git: `git+${pathToFileURL(await lab.repository()).href}` };
+  const violations: string[] = [];
+  for (const manager of MANAGERS) {
+    for (const [name, source] of Object.entries(sources)) {
+      try {
+        const project = await createProject(lab, manager, source);
+        await checkScripts(lab, manager, project);
+        await checkImage(lab, project);
+      } catch (error) {
+        violations.push(`a new project with ${manager} from ${name}: ${String(error)}`);
+      }
+    }
+  }
+  return violations;
+}
+
+/** @returns the failures */
+async function tryRuntimes(tarball: string): Promise<string[]> {
+  const lab = new ConsumerLab(tarball);
+  const violations: string[] = [];
+  try {
+    const project = await lab.install('runtimes');
+    for (const [name, check] of Object.entries(RUNTIME_CHECKS)) {
+      const problem = await runCheck(check, project);
+      if (problem !== undefined) violations.push(`${name}: ${problem}`);
+    }
+    return violations;
+  } finally {
+    lab.remove();
+  }
+}

@@ -54,7 +54,7 @@ async function nestjs(lab: NewestLab): Promise<void> {
   await lab.expectOutput(project, 'npm test -- orders', /1 passed/);
 }
 
-/** Prisma is no peer, because `fromPrisma` imports nothing. Its version 8 does not run on every Node that the tests do. */
+/** Prisma is no peer, because `fromPrisma` imports nothing. The client of its version 8 is a package of its own. */
 async function prisma(lab: NewestLab): Promise<void> {
   const project = await newModuleProject(lab, 'prisma');
   await lab.installNewest(project, ['@prisma/orm-postgres', 'pg', '@types/pg']);

@@ -1,6 +1,6 @@
 // A folder outside the checkout, with a user's shell in which `npm` is the newest npm.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { readManifest } from '../../../src/cli/manifest.js';
@@ -26,15 +26,27 @@ export class NewestLab {
     const systemPath = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT));
     this.env = {
       ...Object.fromEntries(Object.entries(env).filter(([name]) => !CHECKOUT_VARIABLE_PATTERN.test(name))),
-      PATH: [join(this.folder, 'npm/node_modules/.bin'), dirname(process.execPath), ...systemPath].join(delimiter),
+      PATH: [
+        join(this.folder, 'npm/node_modules/.bin'),
+        join(this.folder, 'bin'),
+        dirname(process.execPath),
+        ...systemPath,
+      ].join(delimiter),
       npm_config_audit: 'false',
       npm_config_fund: 'false',
+      pnpm_config_store_dir: join(this.folder, 'pnpm-store'),
     };
   }
 
   async installNewestNpm(): Promise<void> {
     await this.run(this.folder, 'npm install --prefix npm --engine-strict --ignore-scripts npm@latest');
     this.versions.set('npm', await this.run(this.folder, 'npm --version'));
+  }
+
+  /** Gives the shell the checkout's pnpm. */
+  linkPnpm(): void {
+    mkdirSync(join(this.folder, 'bin'));
+    symlinkSync(join(ROOT, 'node_modules/.bin/pnpm'), join(this.folder, 'bin/pnpm'));
   }
 
   /** @returns the standard output of the shell command */

@@ -1,6 +1,6 @@
 // Carries out a Dockerfile in empty folders, one per stage, with the Node and npm of this machine.
 import { cpSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { delimiter, join, relative } from 'node:path';
 import { run } from '../../consumer/consumer-lab.js';
 
 export interface Image {
@@ -25,7 +25,7 @@ export async function buildImage(context: string, folder: string): Promise<Image
     const [first = '', second = ''] = words;
     if (instruction === 'FROM') root = join(folder, words[2] ?? 'image');
     else if (instruction === 'WORKDIR') mkdirSync((image.cwd = join(root, first)), { recursive: true });
-    else if (instruction === 'RUN') await run(image.cwd, 'sh', '-c', words.join(' '));
+    else if (instruction === 'RUN') await runInStage(root, image.cwd, words.join(' '));
     else if (instruction === 'ENV') Object.assign(image.env, Object.fromEntries(words.map((word) => word.split('='))));
     else if (instruction === 'CMD') image.command = JSON.parse(words.join(' ')) as string[];
     else if (line.startsWith('COPY --from=')) copy(join(folder, first.slice('--from='.length), second), words.at(-1)!);
@@ -34,6 +34,13 @@ export async function buildImage(context: string, folder: string): Promise<Image
     } else if (!['USER', 'VOLUME', 'EXPOSE'].includes(instruction)) throw new Error(`unsupported instruction: ${line}`);
   }
   return image;
+}
+
+/** A global install stays in the stage's folder. */
+function runInStage(root: string, cwd: string, command: string): Promise<string> {
+  const prefix = join(root, 'usr/local');
+  const path = [join(prefix, 'bin'), process.env['PATH']].join(delimiter);
+  return run(cwd, 'env', `npm_config_prefix=${prefix}`, `PATH=${path}`, 'sh', '-c', command);
 }
 
 function matching(context: string, globs: readonly string[]): string[] {
