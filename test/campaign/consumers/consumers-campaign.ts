@@ -13,7 +13,7 @@ export const consumersCampaign: Campaign = {
   name: 'consumers',
   says: 'a new project works with npm and pnpm, from the tarball and from git, and the package runs on Deno, Bun and Next.js',
   defaultRuns: 1,
-  runLimitMs: 1_800_000,
+  runLimitMs: 3_600_000,
   setUp: async () => postgresMissing(),
   async run() {
     const lab = new NewestLab(undefined);

@@ -2,6 +2,7 @@
 import { cpSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
 import { run } from '../../consumer/consumer-lab.js';
+import { ROOT } from '../repository-root.js';
 
 export interface Image {
   readonly cwd: string;
@@ -36,11 +37,12 @@ export async function buildImage(context: string, folder: string): Promise<Image
   return image;
 }
 
-/** A global install stays in the stage's folder. */
+/** A global install stays in the stage's folder. The stage has neither the checkout's programs nor its `ignore-scripts`. */
 function runInStage(root: string, cwd: string, command: string): Promise<string> {
   const prefix = join(root, 'usr/local');
-  const path = [join(prefix, 'bin'), process.env['PATH']].join(delimiter);
-  return run(cwd, 'env', `npm_config_prefix=${prefix}`, `PATH=${path}`, 'sh', '-c', command);
+  const systemPath = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT));
+  const variables = [`npm_config_prefix=${prefix}`, `PATH=${[join(prefix, 'bin'), ...systemPath].join(delimiter)}`];
+  return run(cwd, 'env', '-u', 'npm_config_ignore_scripts', ...variables, 'sh', '-c', command);
 }
 
 function matching(context: string, globs: readonly string[]): string[] {
