@@ -22,7 +22,7 @@ export interface Received {
 export interface Stack {
   /** Exact versions, because a new one may add traffic that `env` does not turn off. */
   readonly packages: readonly string[];
-  /** The version of `@opentelemetry/api`. @default '1.9' */
+  /** The version of `@opentelemetry/api`. @default '1.10' */
   readonly api?: string;
   /** Installed packages to delete. */
   readonly without?: readonly string[];
@@ -48,7 +48,7 @@ interface OtlpRequest {
 }
 
 const otel: Stack = {
-  packages: ['@opentelemetry/auto-instrumentations-node@0.81.2', '@opentelemetry/sdk-node@0.223.3'],
+  packages: ['@opentelemetry/auto-instrumentations-node@0.85.0', '@opentelemetry/sdk-node@0.303.0'],
   sample: 'otel.mjs',
   env: (url) => ({
     OTEL_EXPORTER_OTLP_ENDPOINT: url,
@@ -115,8 +115,8 @@ import NoopClient from 'dd-trace/packages/dd-trace/src/noop/dogstatsd.js';
 dogstatsd.CustomMetrics = NoopClient;
 `;
 
-const datadog: Stack = {
-  packages: ['dd-trace@5.138.0', '@msgpack/msgpack@3'],
+const datadog = (version: string): Stack => ({
+  packages: [`dd-trace@${version}`, '@msgpack/msgpack@3'],
   // Native crash tracking and process discovery. The latter has no setting.
   without: ['@datadog/libdatadog', '@datadog/libdatadog-extras'],
   sample: 'datadog.mjs',
@@ -141,18 +141,20 @@ const datadog: Stack = {
       spans: spans.map((span) => ({ traceId: span.trace_id.toString(16).padStart(16, '0'), name: span.resource })),
     };
   },
-};
+});
 
 export const STACKS: Readonly<Record<string, Stack>> = {
   otel,
-  'otel-3': {
+  // `init` gives SDK 2 to a project whose packages need API 1.9.
+  'otel-2': {
     ...otel,
-    packages: ['@opentelemetry/auto-instrumentations-node@0.82.0', '@opentelemetry/sdk-node@0.302.0'],
-    api: '1.10',
+    packages: ['@opentelemetry/auto-instrumentations-node@0.81.2', '@opentelemetry/sdk-node@0.223.3'],
+    api: '1.9',
   },
-  'sentry-10': sentry('10.78.1'),
-  'sentry-11': sentry('11.27.0'),
-  'sentry-11-api-1.10': { ...sentry('11.27.0'), api: '1.10' },
-  datadog,
-  'datadog-api-1.10': { ...datadog, api: '1.10' },
+  sentry: sentry('11.31.0'),
+  // The guide's plugin promises Sentry 10 too, which accepts no API above 1.9.
+  'sentry-10': { ...sentry('10.78.2'), api: '1.9' },
+  // The latest release accepts no API above 1.9, but the latest of version 5 does.
+  datadog: { ...datadog('6.24.0'), api: '1.9' },
+  'datadog-5': datadog('5.143.0'),
 };

@@ -1,4 +1,4 @@
-// `tracing-stacks`: the observability guide's samples with the real SDKs, each installed beside the packed package.
+// `tracing-stacks`: the tracing guide's samples with the real SDKs, each installed beside the packed package.
 import { randomUUID } from 'node:crypto';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -103,7 +103,7 @@ async function install(stack: Stack, folder: string, tarball: string): Promise<v
     await rm(join(folder, path), { recursive: true, force: true });
   }
   await writeFile(join(folder, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  const packages = [tarball, 'pg@8', 'zod@4', `@opentelemetry/api@${stack.api ?? '1.9'}`, ...stack.packages];
+  const packages = [tarball, 'pg@8', 'zod@4', `@opentelemetry/api@${stack.api ?? '1.10'}`, ...stack.packages];
   await run(folder, 'npm', 'install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', ...packages);
   for (const name of stack.without ?? []) {
     await rm(join(folder, 'node_modules', name), { recursive: true, force: true });
