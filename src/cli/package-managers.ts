@@ -1,4 +1,4 @@
-// Finds a project's package manager. Commands come only from the table below, so a user's text never reaches a shell.
+// Finds a project's package manager. Commands come only from the table below, and never from a user's file.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { CliError, EXIT } from './exit-codes.js';
@@ -6,6 +6,8 @@ import { readManifest } from './manifest.js';
 
 export interface PackageManager {
   readonly name: 'npm' | 'pnpm' | 'yarn' | 'bun';
+  /** Only digits and dots. Set if the project's `packageManager` field has such a version. */
+  readonly version?: string | undefined;
   readonly lockFile: string;
   /** Installs the packages, and updates the lock file. */
   readonly install: string;
@@ -23,7 +25,7 @@ export const NPM: PackageManager = {
   exec: 'npx',
 };
 
-export const PNPM: PackageManager = {
+const PNPM: PackageManager = {
   name: 'pnpm',
   lockFile: 'pnpm-lock.yaml',
   // Where the variable CI is set, pnpm otherwise rejects a package.json that is ahead of its lock file.
@@ -39,6 +41,8 @@ const MANAGERS: readonly PackageManager[] = [
   { name: 'bun', lockFile: 'bun.lock', install: 'bun install', test: 'bun run test', exec: 'bun run' },
   NPM,
 ];
+
+const VERSION_PATTERN = /^\w+@(\d+\.\d+\.\d+)(?:\+|$)/;
 
 export const PNPM_SETTINGS_FILE = 'pnpm-workspace.yaml';
 
@@ -57,7 +61,7 @@ export function findPackageManager(folder: string, userAgent: string | undefined
 
 function requireKnownManager(declared: unknown, folder: string): PackageManager {
   const manager = MANAGERS.find(({ name }) => typeof declared === 'string' && declared.split('@')[0] === name);
-  if (manager !== undefined) return manager;
+  if (manager !== undefined) return { ...manager, version: VERSION_PATTERN.exec(String(declared))?.[1] };
   throw new CliError(
     `"packageManager" in ${join(folder, 'package.json')} must name pnpm, yarn, bun or npm`,
     EXIT.usage,

@@ -68,6 +68,19 @@ it('the version in the packageManager field reaches no shell and no Dockerfile',
   expect(read(cwd, 'Dockerfile')).not.toContain('echo');
 });
 
+it.each([
+  { packageManager: 'pnpm@12.31.0', version: '12.31.0' },
+  { packageManager: 'pnpm@12.31.0+sha512.0a', version: '12.31.0' },
+  { packageManager: 'pnpm@12.31.0 && echo', version: '12' },
+  { packageManager: undefined, version: '12' },
+])('the Dockerfile installs pnpm $version for the packageManager $packageManager', async (each) => {
+  const cwd = projectWith(naming(each.packageManager));
+
+  await runCli(['init'], { cwd, env: RUN_BY_PNPM });
+
+  expect(read(cwd, 'Dockerfile')).toContain(`RUN npm install --global pnpm@${each.version}\n`);
+});
+
 it("a pnpm project's next steps, scripts and instructions do not use npm, which `pnpm init` locks out", async () => {
   const cwd = projectWith({ 'package.json': JSON.stringify({ dependencies: { pulsework: 'github:shop/pulsework' } }) });
 

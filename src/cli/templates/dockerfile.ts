@@ -1,21 +1,29 @@
 // The Dockerfile of the default project.
 import type { PackageManager } from '../package-managers.js';
 
-const BUILD_STEPS_BY_MANAGER: Readonly<Partial<Record<PackageManager['name'], string>>> = {
-  npm: `COPY package*.json .npmrc* *.tgz ./
+function buildStepsFor({ name, version }: PackageManager): string | undefined {
+  switch (name) {
+    case 'npm':
+      return `COPY package*.json .npmrc* *.tgz ./
 RUN npm ci
 COPY . .
-RUN npm run build && npm prune --omit=dev`,
-  pnpm: `RUN npm install --global pnpm@12
+RUN npm run build && npm prune --omit=dev`;
+    case 'pnpm':
+      // Another version would download the one that the project names.
+      return `RUN npm install --global pnpm@${version ?? '12'}
 COPY package.json pnpm-*.yaml .npmrc* *.tgz ./
 RUN pnpm install --frozen-lockfile
 COPY . .
-RUN pnpm run build && pnpm prune --prod`,
-};
+RUN pnpm run build && pnpm prune --prod`;
+    case 'yarn':
+    case 'bun':
+      return undefined;
+  }
+}
 
 /** Undefined for a manager whose build steps are not known. */
-export function dockerfileFor({ name }: PackageManager): string | undefined {
-  const buildSteps = BUILD_STEPS_BY_MANAGER[name];
+export function dockerfileFor(manager: PackageManager): string | undefined {
+  const buildSteps = buildStepsFor(manager);
   if (buildSteps === undefined) return undefined;
   return `FROM node:26 AS build
 WORKDIR /app
@@ -30,7 +38,7 @@ USER node
 # In production, the worker does not start without DATABASE_URL.
 ENV NODE_ENV=production PULSEWORK_CONFIG=dist/pulsework.config.js
 EXPOSE 8081
-# Started without ${name} or a shell, so that the worker receives SIGTERM.
+# Started without ${manager.name} or a shell, so that the worker receives SIGTERM.
 CMD ["node_modules/.bin/pulsework", "run", "--health-host", "::"]
 `;
 }
