@@ -11,6 +11,8 @@ export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, co
   const record = await host.records.quiet.runs.get(key);
   if (record === undefined) throw workflowNotFoundError(key);
   if (hasEnded(record.status)) throw wrongStateError(key, 'has already ended');
+  // A stored repeat would count as the end of the pause, and so extend the run's timeout.
+  if (command === 'unpause' && !(await isPaused(host, key))) return;
   const answer = await host.records.quiet.inboxes.appendOperatorCommand(key, command, host.newSeed());
   if (answer === 'ended') throw wrongStateError(key, 'has already ended');
   host.dispatch(key, false);

@@ -70,14 +70,17 @@ describe('a pause from minute 2 to minute 8', () => {
     },
   );
 
-  it('counts only until the resume, although no worker was running', async () => {
+  it.each([
+    { name: 'once', unpauseMinutes: [8] },
+    { name: 'twice', unpauseMinutes: [8, 11] },
+  ])('counts only until it ends, if it is ended $name while no worker is running', async ({ unpauseMinutes }) => {
     const { fleet, api, start, at, ending } = await booking((flow) =>
       flow.sleep('a', minutes(3)).then(() => forever(flow)),
     );
     await start();
     await at(1).then(() => fleet.scale(0));
     await at(2).then(() => api.pause('booking', 'a'));
-    await at(8).then(() => api.unpause('booking', 'a'));
+    for (const minute of unpauseMinutes) await at(minute).then(() => api.unpause('booking', 'a'));
     await at(12).then(() => fleet.scale(1));
 
     expect(await ending()).toEqual(['cancelled', 15]);
