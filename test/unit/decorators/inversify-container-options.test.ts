@@ -180,3 +180,12 @@ it('@preDestroy can publish a last message', async () => {
 
   expect(kit.published('totals')).toMatchObject([{ payload: 2 }]);
 });
+
+it.each([
+  { version: 6, missingMethod: 'register' },
+  { version: 7, missingMethod: 'unbindAllAsync' },
+])('a container without $missingMethod, as in Inversify $version, is refused', ({ missingMethod }) => {
+  const container = new Proxy(new Container(), { has: (target, key) => key !== missingMethod && key in target });
+
+  expect(() => inversifyResolver(container)).toThrow('needs Inversify 8; run "npm install inversify@8"');
+});
