@@ -5,24 +5,20 @@ import { createHash } from 'node:crypto';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const LONGEST = [
-  'test/handlers/faults/cluster.pulsar.test.ts',
   'test/compat/install.npm.test.ts',
   'test/compat/last-manual.npm.test.ts',
   'test/consumer/consumer.npm.test.ts',
   'test/handlers/transactions/transactions.pulsar.test.ts',
   'test/transports/broker-failures.pulsar.test.ts',
-  'test/transports/tuned-broker.pulsar.test.ts',
   'test/cli/tutorial.pulsar.test.ts',
-  'test/cli/official-client.pulsar.test.ts',
   'test/conformance/pulsar.pulsar.test.ts',
   'test/conformance/wire.pulsar.test.ts',
   'test/examples/examples.pulsar.test.ts',
   'test/telemetry/golden-traces.pulsar.test.ts',
   'test/transports/wire/topics.pulsar.test.ts',
-  'test/handlers/faults/soak.long.test.ts',
-  'test/handlers/lifecycle/option-pairs.long.test.ts',
+  'test/compat/stored-data.long.test.ts',
+  'test/compat/released-data.postgres.test.ts',
   'test/architecture/examples.long.test.ts',
-  'test/handlers/faults/crash-programs.long.test.ts',
   'test/architecture/document-programs.long.test.ts',
   'test/handlers/retries/process-death.pulsar.test.ts',
 ];

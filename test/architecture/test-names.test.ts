@@ -1,6 +1,7 @@
 // A test's name and folder decide which runs include it. A wrong name must fail here, or the test would never run.
 import { basename, dirname } from 'node:path';
 import { expect, it } from 'vitest';
+import { SETTLED_TESTS } from '../../scripts/settled-tests.js';
 import { SLOWEST_TESTS } from '../../scripts/slowest-tests.js';
 import { PROJECTS_BY_SUFFIX, type Suffix } from '../../scripts/test-names.js';
 import { repositoryFiles, textOf } from './source-files.js';
@@ -115,4 +116,11 @@ it('each of the slowest files needs only Node, and `npm test` runs other tests o
   const quickFolders = new Set(onNode.filter((path) => !SLOWEST_TESTS.includes(path)).map((path) => dirname(path)));
 
   expect(SLOWEST_TESTS.filter((path) => !onNode.includes(path) || !quickFolders.has(dirname(path)))).toEqual([]);
+});
+
+it('each settled file is an integration test, and none checks compatibility', () => {
+  const integrationTests = tests.filter((path) => /\.(?:sampled|long|postgres|pulsar|browser|npm)\.test\./.test(path));
+
+  expect(SETTLED_TESTS.filter((path) => !integrationTests.includes(path))).toEqual([]);
+  expect(SETTLED_TESTS.filter((path) => /^test\/(?:compat|workflow\/deploys)\//.test(path))).toEqual([]);
 });
