@@ -72,7 +72,7 @@ async function askModel(model: LanguageModel, messages: ModelMessage[], step: Ex
     maxRetries: 0,
     onError: () => undefined,
   });
-  for await (const part of reply.fullStream) {
+  for await (const part of reply.stream) {
     if (part.type === 'text-delta') await step.write('tokens', part.text);
     if (part.type !== 'error') continue;
     const { error } = part;
@@ -88,7 +88,7 @@ async function askModel(model: LanguageModel, messages: ModelMessage[], step: Ex
   if (reason !== 'stop' && reason !== 'tool-calls') throw new Error('the reply of the model is incomplete');
   return {
     text: await reply.text,
-    messages: (await reply.response).messages,
+    messages: (await reply.finalStep).response.messages,
     calls: await reply.staticToolCalls,
     isFinal: (await reply.toolCalls).length === 0,
   };

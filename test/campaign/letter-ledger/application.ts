@@ -10,7 +10,7 @@ import { runCli, type CliResult } from '../../support/fixtures/run-cli.js';
 
 const WAIT_LIMIT_MS = 20_000;
 const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-const encryptionKeys = { app: String(privateKey.export({ type: 'pkcs1', format: 'pem' })) };
+const encryptionKeys = { app: privateKey.export({ type: 'pkcs1', format: 'pem' }) };
 
 interface HandlerSettings {
   name: string;

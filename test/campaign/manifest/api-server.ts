@@ -26,7 +26,7 @@ export class ApiServer {
     const peer = `http://127.0.0.1:${peerPort}`;
     const token = randomUUID();
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
-    this.#write('key.pem', privateKey.export({ type: 'pkcs1', format: 'pem' }).toString());
+    this.#write('key.pem', privateKey.export({ type: 'pkcs1', format: 'pem' }));
     this.#write('tokens.csv', `${token},admin,admin,system:masters\n`);
     const cluster = { server: `https://127.0.0.1:${port}`, 'certificate-authority': 'certs/apiserver.crt' };
     const config = {

@@ -46,9 +46,10 @@ export interface Deployment {
 
 export type EntryPoint = (application: Application) => Promise<Deployment>;
 
-export const PRIVATE_KEY = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  .privateKey.export({ type: 'pkcs8', format: 'pem' })
-  .toString();
+export const PRIVATE_KEY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({
+  type: 'pkcs8',
+  format: 'pem',
+});
 
 export const ndjson = (texts: readonly string[]): string =>
   texts.map((text) => `${JSON.stringify({ text })}\n`).join('');

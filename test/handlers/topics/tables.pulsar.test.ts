@@ -275,7 +275,7 @@ test('doctor reports a table that can lose its keys until provision has enabled 
 
 test('a new worker loads an encrypted table after its batching producer and a compaction', async ({ pulsar }) => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const encryptionKeys = { prices: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string };
+  const encryptionKeys = { prices: privateKey.export({ type: 'pkcs8', format: 'pem' }) };
   const name = pulsar.newTopic();
   const changes = topic<number>(name, { producer: { batching: true, encryptWith: ['prices'] } });
   const start = (tables: RuntimeOptions['tables']) =>

@@ -71,7 +71,7 @@ test('an encrypted dead letter cannot be read or redriven without the key, and i
 }) => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
   const keyless = worldOn(pulsar);
-  const app = String(privateKey.export({ type: 'sec1', format: 'pem' }));
+  const app = privateKey.export({ type: 'sec1', format: 'pem' });
   const world = worldOn(pulsar, keyless.source, { encryptionKeys: { app } });
   const handlers = [world.handler({ retryTopic: true })];
   await world.fail(handlers, 1, topic(world.source, { producer: { encryptWith: ['app'] } }));
@@ -91,7 +91,7 @@ test('an encrypted dead letter cannot be read or redriven without the key, and i
 test('an import restores purged dead letters with their ids, and encrypts them again', async ({ pulsar }) => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
   const keyless = worldOn(pulsar);
-  const app = String(privateKey.export({ type: 'sec1', format: 'pem' }));
+  const app = privateKey.export({ type: 'sec1', format: 'pem' });
   const world = worldOn(pulsar, keyless.source, { encryptionKeys: { app } });
   await world.fail([world.handler()], 2, topic(world.source, { producer: { encryptWith: ['app'] } }));
   const letters = world.letters();
@@ -155,7 +155,7 @@ test('a limit selects the same letters of a partitioned topic in every call, wit
 
 test('an export without the decryption key writes its lines and then fails', async ({ pulsar, onTestFinished }) => {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
-  const app = String(privateKey.export({ type: 'sec1', format: 'pem' }));
+  const app = privateKey.export({ type: 'sec1', format: 'pem' });
   const world = worldOn(pulsar, pulsar.newTopic(), { encryptionKeys: { app } });
   await world.fail([world.handler()], 2, topic(world.source, { producer: { encryptWith: ['app'] } }));
   const cwd = mkdtempSync(join(tmpdir(), 'pulsework-export-'));

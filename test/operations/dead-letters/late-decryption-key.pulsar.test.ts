@@ -16,7 +16,7 @@ test.for([
 ] as const)('a redrive via $via decrypts raw entries (batching: $batching)', async ({ via, batching }, { pulsar }) => {
   const { serviceUrl } = pulsar;
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp521r1' });
-  const encryptionKeys = { app: String(privateKey.export({ type: 'sec1', format: 'pem' })) };
+  const encryptionKeys = { app: privateKey.export({ type: 'sec1', format: 'pem' }) };
   const keyless = new DeadLetterWorld(() => wire({ serviceUrl }), pulsar.newTopic());
   const world = new DeadLetterWorld(() => wire({ serviceUrl, encryptionKeys }), keyless.source);
   const handlers = [world.handler({ source: topic(world.source, { codec }), retryTopic: true })];

@@ -22,8 +22,8 @@ const { Handler, Subscribe } = decorators;
 
 function standardRoles(...roles: string[]) {
   return (_: unknown, { kind, name, metadata }: DecoratorContext) => {
-    if (kind === 'class') Reflect.defineMetadata('roles', roles, metadata!);
-    else Reflect.defineMetadata('roles', roles, metadata!, name);
+    if (kind === 'class') Reflect.defineMetadata('roles', roles, metadata);
+    else Reflect.defineMetadata('roles', roles, metadata, name);
   };
 }
 

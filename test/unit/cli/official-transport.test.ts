@@ -23,8 +23,7 @@ function writeFile(name: string, text: string): string {
 }
 
 const ca = rootCertificates[0]!;
-const pemOf = ({ privateKey }: { privateKey: KeyObject }) =>
-  String(privateKey.export({ type: 'pkcs8', format: 'pem' }));
+const pemOf = ({ privateKey }: { privateKey: KeyObject }) => privateKey.export({ type: 'pkcs8', format: 'pem' });
 const caFile = writeFile('ca.pem', ca);
 
 it('passes on the TLS files, the timeouts and the listener, and leaves out what tunes the built-in client', async () => {
