@@ -83,7 +83,8 @@ onEveryStore('the search for forks reads small runs a hundred at a time', async 
   const list = vi.spyOn(store, 'list');
 
   expect(await findForks(new WorkflowOperations(runtime), originals, 111)).toMatchObject({ isComplete: true });
-  expect(list.mock.calls.filter(([filter]) => filter.name === 'order')).toHaveLength(2);
+  // The worker's upkeep lists this type too, but not from a creation time.
+  expect(list.mock.calls.filter(([filter]) => filter.createdFromMs === originals[0]!.createdMs)).toHaveLength(2);
   expect(await findForks(new WorkflowOperations(runtime), originals, 110)).toMatchObject({ isComplete: false });
 });
 
