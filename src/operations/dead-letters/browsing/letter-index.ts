@@ -1,5 +1,5 @@
 // The groups and summaries of the letters in one queue.
-import { hash } from 'node:crypto';
+import { sha256 } from '../../../system/sha256.js';
 import { LetterGrouper } from '../letter-grouper.js';
 import { searchedFields } from '../query.js';
 import type { StoredLetter } from '../stored-letter.js';
@@ -78,7 +78,7 @@ export class LetterIndex {
     if (known !== undefined) return known;
     const { topic, handler, cause, fingerprint } = group;
     const label = {
-      id: hash('sha256', JSON.stringify([topic, handler, cause, fingerprint]), 'hex').slice(0, 16),
+      id: sha256(JSON.stringify([topic, handler, cause, fingerprint])).slice(0, 16),
       handler: handler?.slice(0, MAX_HANDLER_NAME_LENGTH),
       cause: letter.redactAndTruncate(cause),
       fingerprint: letter.redactAndTruncate(letter.redactedFingerprint),
