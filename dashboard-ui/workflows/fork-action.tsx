@@ -6,7 +6,7 @@ import { Action } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { Field } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
-import { ChoiceFields, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
+import { ChoiceFields, ForceField, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
 import { PauseDelay } from './run-state.js';
 
 interface Props {
@@ -40,8 +40,9 @@ function ForkForm({ workflow, row }: Props): VNode {
   const { name, id } = workflow;
   const [choice, setChoice] = useState(NO_CHOICE);
   const [withSignals, setWithSignals] = useState(false);
+  const [force, setForce] = useState(false);
   const from = row?.at ?? choice.from;
-  const preview = useRerunPreview({ action: 'fork', name, id, ...choice, from, withSignals });
+  const preview = useRerunPreview({ action: 'fork', name, id, ...choice, from, force, withSignals });
   return (
     <>
       <PauseDelay workflow={workflow} />
@@ -64,6 +65,7 @@ function ForkForm({ workflow, row }: Props): VNode {
           Deliver the signals that this workflow received after that step
         </label>
       )}
+      {from !== '' && <ForceField force={force} onChange={setForce} />}
       <RerunNotice preview={preview} />
     </>
   );

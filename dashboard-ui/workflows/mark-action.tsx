@@ -3,7 +3,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { MarkSelection } from '../../src/operations/workflows/bulk-marks.js';
-import { CONSEQUENCE_BY_MARK, nameStuckStep, warningsAboutMark } from '../../src/operations/workflows/mark-texts.js';
+import { describeMark, nameStuckStep, warningsAboutMark } from '../../src/operations/workflows/mark-texts.js';
 import type { Mark } from '../../src/workflow/records/stuck-commands.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { get } from '../frame/api.js';
@@ -90,7 +90,7 @@ function Confirmation({ mark, pending, onDone, onClose, children }: Confirmation
       onClose={request.close}
     >
       {children}
-      {rows.length > 0 && <p>{CONSEQUENCE_BY_MARK[mark]}</p>}
+      {rows.length > 0 && <p>{describeMark(mark, rows)}</p>}
       {hasMore && (
         <Notice tone="warn">More workflows match than are listed here. Repeat the action for the others.</Notice>
       )}

@@ -10,6 +10,7 @@ interface Rerun {
   readonly id: string;
   readonly from: string | number;
   readonly keepFinished: boolean;
+  readonly force: boolean;
   readonly withSignals?: boolean;
 }
 
@@ -75,5 +76,21 @@ export function ChoiceFields({
         Keep the finished work, which is still valid and has undone nothing
       </label>
     </>
+  );
+}
+
+/** A chosen step needs this confirmation to pass a compensation that has not finished. */
+export function ForceField({
+  force,
+  onChange,
+}: {
+  readonly force: boolean;
+  readonly onChange: (force: boolean) => void;
+}): VNode {
+  return (
+    <label>
+      <input type="checkbox" name="force" checked={force} onChange={(event) => onChange(event.currentTarget.checked)} />{' '}
+      Force: I have finished each interrupted compensation by hand
+    </label>
   );
 }

@@ -3,11 +3,12 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SpanRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import { KEEP_ORDER_LABEL } from '../../src/workflow/records/stuck-answers.js';
 import { Dialog, toast } from '../frame/actions.js';
 import { post } from '../frame/api.js';
 import { useSession } from '../frame/session.js';
 import { ParentWarning } from './labels.js';
-import { ChoiceFields, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
+import { ChoiceFields, ForceField, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
 import { PauseDelay } from './run-state.js';
 
 interface Props {
@@ -18,7 +19,7 @@ interface Props {
 
 export function RetryAction({ workflow, row }: Props): VNode | null {
   const { status, run, stuck, isPaused } = workflow;
-  const canRetry = status === 'stuck' ? stuck?.canGoForward === true && !isPaused : workflow.canRetry;
+  const canRetry = status === 'stuck' ? stuck?.forwardRetry !== undefined && !isPaused : workflow.canRetry;
   if (useSession().readOnly || !canRetry) return null;
   // The key closes an open dialog once somebody else has retried the run.
   return <RetryButton key={`${status} ${run}`} workflow={workflow} row={row} />;
@@ -26,10 +27,11 @@ export function RetryAction({ workflow, row }: Props): VNode | null {
 
 function RetryButton({ workflow, row }: Props): VNode {
   const [isOpen, setOpen] = useState(false);
+  const label = workflow.status === 'stuck' ? KEEP_ORDER_LABEL : 'Retry';
   return (
     <>
       <button type="button" class={row ? undefined : 'primary'} onClick={() => setOpen(true)}>
-        {row ? 'Run again from here' : 'Retry'}
+        {row ? 'Run again from here' : label}
       </button>
       {isOpen && <RetryDialog workflow={workflow} row={row} onClose={() => setOpen(false)} />}
     </>
@@ -37,9 +39,10 @@ function RetryButton({ workflow, row }: Props): VNode {
 }
 
 function RetryDialog({ workflow, row, onClose }: Props & { readonly onClose: () => void }): VNode {
-  const { name, id, status, createdMs, run, parent } = workflow;
+  const { name, id, status, createdMs, run, parent, stuck } = workflow;
   const [choice, setChoice] = useState(NO_CHOICE);
-  const request = { name, id, ...choice, from: row?.at ?? choice.from };
+  const [force, setForce] = useState(stuck?.forwardRetry === 'forced');
+  const request = { name, id, ...choice, from: row?.at ?? choice.from, force };
   const preview = useRerunPreview({ action: 'retry', ...request });
   const confirm = async (): Promise<void> => {
     await post('workflows/retry', { ...request, status, createdMs, run });
@@ -56,6 +59,7 @@ function RetryDialog({ workflow, row, onClose }: Props & { readonly onClose: () 
       <PauseDelay workflow={workflow} />
       <p>{describeEffect({ workflow, row })} The new run replaces this timeline.</p>
       {row === undefined && <ChoiceFields choice={choice} onChange={setChoice} hasFrom={status !== 'stuck'} />}
+      {request.from !== '' && <ForceField force={force} onChange={setForce} />}
       {status !== 'stuck' && <ParentWarning parent={parent} />}
     </Dialog>
   );
@@ -66,6 +70,6 @@ function describeEffect({ workflow: { status }, row }: Props): string {
     return `This ${row.kind}, everything after it and all compensated steps run again, with new idempotency keys.`;
   }
   return status === 'stuck'
-    ? 'Nothing is undone. The failed step runs again with the same idempotency key.'
+    ? 'Nothing is undone. A step that has no result runs again with the same idempotency key.'
     : 'Failed and compensated steps run again. A step that may have had its effect keeps its idempotency key, which the provider may have forgotten.';
 }

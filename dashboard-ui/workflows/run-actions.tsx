@@ -155,7 +155,7 @@ function describeCancellation({ status, stuck }: WorkflowView): string {
     return 'The workflow is blocked, so it may compensate nothing until you deploy a fix. The cancellation is stored for then.';
   }
   if (status !== 'stuck') {
-    return 'The workflow stops waiting, cancels its children and compensates its completed steps.';
+    return 'The workflow stops waiting, cancels its children and compensates its completed steps. Past its point of no return, it refuses that, and a forced cancellation undoes nothing.';
   }
   return stuck?.steps.every(({ kind }) => kind === 'held-step')
     ? 'The workflow cancels its children and compensates its completed steps. If a held step has a compensation, the workflow first waits for your answer about that step.'

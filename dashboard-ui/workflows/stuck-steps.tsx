@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import type { StuckFacts, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { nameStuckStep } from '../../src/operations/workflows/mark-texts.js';
 import type { StuckStepSummary } from '../../src/operations/workflows/marks.js';
+import { markAnswerOf } from '../../src/workflow/records/stuck-answers.js';
 import { formatCount } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { Table } from '../frame/table.js';
@@ -11,11 +12,10 @@ import { ResumeAction } from './resume-action.js';
 import { RetryAction } from './retry-dialog.js';
 
 const QUESTION_BY_KIND: Readonly<Record<StuckStepSummary['kind'], string>> = {
-  'held-step': 'Did it have its effect? If not, mark it as failed. Resume runs it again with the same key.',
-  'unknown-effect':
-    'Did it have its effect? If not, mark it as failed. If somebody has undone it by hand, mark it as done. The rollback waits for your answer.',
+  'held-step': 'Did it have its effect? Resume runs it again with the same key.',
+  'unknown-effect': 'Did it have its effect? The rollback waits for your answer.',
   'completed-child':
-    'It has completed, and nothing undoes it. Has somebody undone it by hand? If not, deploy a "compensate" for the child and resume.',
+    'Nothing undoes its work. Has somebody undone it by hand? If not, deploy a "compensate" for the child and resume.',
   'failed-compensation': 'Has somebody done its work by hand? If not, fix the cause and resume.',
 };
 
@@ -24,7 +24,7 @@ interface Props {
   readonly stuck: StuckFacts;
 }
 
-export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForward } }: Props): VNode {
+export function StuckSteps({ workflow, stuck: { steps, count, marks } }: Props): VNode {
   const { name, id } = workflow;
   const searches = [{ name, id }];
   // A rollback shows one such step at a time, although more may follow.
@@ -37,7 +37,6 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForwar
       actions={
         <>
           <ResumeAction workflow={workflow} />
-          <RetryAction workflow={workflow} />
           {mayHaveMore &&
             marks.map((mark) => (
               <MarkAction key={mark} label={`Mark all steps as ${mark}`} mark={mark} searches={searches} />
@@ -60,20 +59,18 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks, canGoForwar
                     Idempotency key: <span class="mono">{step.idempotencyKey}</span>
                   </div>
                 )}
-                <div>
-                  {QUESTION_BY_KIND[step.kind]}
-                  {step.kind === 'unknown-effect' && canGoForward && ' Retry goes forward with the same key instead.'}
-                </div>
+                <div>{QUESTION_BY_KIND[step.kind]}</div>
                 <div class="row">
                   {step.marks.map((mark) => (
                     <MarkAction
                       key={mark}
-                      label={`Mark as ${mark}`}
+                      label={markAnswerOf(step.kind, mark)?.label ?? mark}
                       mark={mark}
                       searches={searches}
                       stepNumber={step.stepNumber}
                     />
                   ))}
+                  {step.kind === 'unknown-effect' && <RetryAction workflow={workflow} />}
                 </div>
               </div>
             ),

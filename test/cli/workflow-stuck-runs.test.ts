@@ -300,8 +300,8 @@ it('`show` prints a stored cancellation and a pause until they no longer apply',
     await settle();
     expect(await requestsOf(id)).toEqual(['stored request: cancel', 'stored request: pause']);
     await fleet.workflows.unpause('order', id);
-    await fleet.workflows.resume('order', id);
   }
+  await fleet.workflows.resume('order', 'plain');
   await settle();
 
   expect(ledger.of('plain')).toContain('release');

@@ -235,7 +235,7 @@ describe('`retry` of a waiting rollback', () => {
     expect(await stateOf('undone')).toEqual(['stuck', 'charge', 'ship', 'insure', 'uninsure']);
   });
 
-  it('in bulk skips a held step, and leaves out a cancelled order', async () => {
+  it('in bulk tries a held step again, and leaves out a cancelled order', async () => {
     const { fleet, run, settle, stateOf } = await withOrders('silent', 'plain-1', 'plain-2', 'held', 'nested');
     await fleet.workflows.cancel('order', 'plain-2');
     await settle();
@@ -247,10 +247,8 @@ describe('`retry` of a waiting rollback', () => {
     const { code, stderr } = await run('retry-all order --status stuck --yes');
 
     await settle();
-    expect([code, stderr]).toEqual([1, expect.stringMatching(/Skipped: .*"held" is stuck.*resume it instead/)]);
-    expect(stderr).toContain('Left out plain-2: it was cancelled,');
-    for (const id of ['plain-1', 'nested']) expect(await stateOf(id)).toEqual(['completed', 'charge', 'ship']);
-    expect((await stateOf('held'))[0]).toBe('stuck');
+    expect([code, stderr]).toEqual([0, expect.stringContaining('Left out plain-2: it was cancelled,')]);
+    for (const id of ['plain-1', 'nested', 'held']) expect(await stateOf(id)).toEqual(['completed', 'charge', 'ship']);
     expect(await stateOf('plain-2')).toEqual(['stuck', 'charge', 'ship']);
   });
 });

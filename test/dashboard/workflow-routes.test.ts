@@ -191,7 +191,7 @@ test('`pulsework dashboard` shows a redacted error for a workflow that failed in
   expect(await shop.workflows.handle('order', 'a').result()).toBe('shipped secret');
 });
 
-test('a stuck run can no longer go forward once it has an unread cancellation', async (context) => {
+test('a stuck run needs force to go forward once it has an unread cancellation', async (context) => {
   const trip = defineWorkflow({
     name: 'trip',
     version: 1,
@@ -207,9 +207,9 @@ test('a stuck run can no longer go forward once it has an unread cancellation', 
   await shop.workflows.start(trip, { id: 'a', input: null });
   await shop.reaches('trip', 'a', 'stuck');
   const show = async () => (await callApi<WorkflowView>(shop.board, 'workflows/show?name=trip&id=a')).body;
-  expect((await show()).stuck?.canGoForward).toBe(true);
+  expect((await show()).stuck?.forwardRetry).toBe('plain');
 
   await shop.workflows.cancel('trip', 'a');
 
-  await expect.poll(show).toMatchObject({ cancellation: 'unread', stuck: { canGoForward: false } });
+  await expect.poll(show).toMatchObject({ cancellation: 'unread', stuck: { forwardRetry: 'forced' } });
 });

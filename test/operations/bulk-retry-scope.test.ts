@@ -124,6 +124,8 @@ it.each([
 ] as const)('an order is left out after the $stop of its descendant $id ($plan)', async ({ stop, plan, id }) => {
   const { fleet, ledger, after, retryAll } = await withOrder((flow) => flow.child('parcel', plan, { id: 'p' }));
   await after(fleet.workflows[stop]('parcel', id));
+  // The rollback asks about a terminated child.
+  if (stop === 'terminate') await after(fleet.workflows.markDone('order', 'a', 'parcel'));
 
   expect(await retryAll({ name: 'order' })).toMatchObject({ workflows: [], leftOutCancelled: [{ id: 'a' }] });
   expect(ledger).toEqual(['charge', 'refund']);

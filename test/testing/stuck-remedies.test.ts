@@ -16,7 +16,7 @@ it.each(['plain', 'held'])('a shipment that throws in the %s order is told to re
   const { providers, test, result } = await startOrder(id, ['ship']);
 
   await expect(result()).rejects.toThrow(
-    `In a test, let "ship" return poison() instead of throwing if it has had no effect, or call workflows.markFailed("order", "${id}", 1).`,
+    `return poison() ${id === 'held' ? 'instead of throwing ' : ''}if it has had no effect, or call workflows.markFailed("order", "${id}", 1).`,
   );
 
   await test.workflows.markFailed('order', id, 1);

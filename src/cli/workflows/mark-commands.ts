@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import { performAction } from '../../operations/workflows/actions.js';
 import { markWorkflows, selectWorkflowsToMark } from '../../operations/workflows/bulk-marks.js';
-import { CONSEQUENCE_BY_MARK, nameStuckStep, warningsAboutMark } from '../../operations/workflows/mark-texts.js';
+import { describeMark, nameStuckStep, warningsAboutMark } from '../../operations/workflows/mark-texts.js';
 import { MARKS, previewMark, type MarkRequest, type StuckStepSummary } from '../../operations/workflows/marks.js';
 import { listSome } from '../../operations/workflows/rerun-warnings.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -20,7 +20,10 @@ interface Flags extends BulkFlags {
 }
 
 const WORDING_BY_MARK = {
-  done: { description: 'Record that a stuck step or child was undone by hand.', example: 'charge' },
+  done: {
+    description: 'Record that you have undone a stuck step or child, and let the rollback go on.',
+    example: 'charge',
+  },
   failed: { description: 'Record that a stuck step had no effect.', example: 'ship' },
 };
 
@@ -79,7 +82,7 @@ async function markOne(cli: Cli, key: WorkflowKey, request: MarkRequest, { dryRu
     cli.printResult({ ...about, action: kind }, () => cli.out.printLine(`Would mark ${subject}.`));
     return;
   }
-  await cli.confirm(`${CONSEQUENCE_BY_MARK[mark]} Mark ${subject}?`);
+  await cli.confirm(`${describeMark(mark, steps)} Mark ${subject}?`);
   const { outcome } = await performAction(client, { ...key, createdMs, run }, { kind, step, fingerprint });
   cli.printResult({ ...about, action: outcome }, () => cli.out.printLine(`Workflow ${describeKey(key)}: ${outcome}.`));
   for (const note of await pausedTypeNotes(operations, key.name)) cli.out.printToStderr(note);
@@ -103,7 +106,7 @@ async function markMany(cli: Cli, name: string, request: MarkRequest, flags: Fla
       listSome(steps.flatMap(({ idempotencyKey }) => idempotencyKey ?? [])),
     ],
     question: (count) =>
-      `${CONSEQUENCE_BY_MARK[mark]} Mark ${pluralizeCount(allSteps.length, 'step')} of ${count} as ${mark}?`,
+      `${describeMark(mark, allSteps)} Mark ${pluralizeCount(allSteps.length, 'step')} of ${count} as ${mark}?`,
     perform: (onProgress) => markWorkflows(operations, request, workflows, onProgress),
   });
 }

@@ -10,11 +10,12 @@ import type { WorkflowOperations } from '../../operations/workflows/workflow-ope
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { hasOpenPause } from '../../workflow/pauses/pauses.js';
 import { acceptsMark, stuckStepsOf } from '../../workflow/records/stuck-commands.js';
-import { canRetryStuckRun } from '../../workflow/rerun/stuck-retry.js';
+import { canGoForward } from '../../workflow/rerun/stuck-retry.js';
 import { postRoute, type Route } from '../route.js';
 import { previewText } from '../value-preview.js';
 import { parseJsonValue } from './workflow-changes.js';
 import type { RunFacts, RunRequests, WorkflowRow } from './workflow-views.js';
+import { hasReceivedCancellation } from '../../workflow/records/received-cancellation.js';
 
 /** An outage can hold every item of a map. */
 const MAX_STUCK_STEPS_SHOWN = 20;
@@ -51,6 +52,8 @@ async function readStuckFacts(
   if (status !== 'stuck') return undefined;
   const history = await operations.clientFor(name).history(name, id);
   const steps = stuckStepsOf(history);
+  const isCancelled = cancellation === 'unread' || hasReceivedCancellation(history.journal);
+  const retryKind = isCancelled ? 'forced' : 'plain';
   return {
     steps: steps.slice(0, MAX_STUCK_STEPS_SHOWN).map((step) => ({
       ...summarizeStuckStep(step, operations.redactRuleFor(name)),
@@ -59,7 +62,7 @@ async function readStuckFacts(
     count: steps.length,
     marks: MARKS.filter((mark) => steps.some(({ kind }) => acceptsMark(kind, mark))),
     canResume: steps.length === 0 || steps.some(({ kind }) => kind !== 'unknown-effect'),
-    canGoForward: canRetryStuckRun(history) && cancellation !== 'unread',
+    forwardRetry: canGoForward(history, true) ? retryKind : undefined,
   };
 }
 

@@ -64,8 +64,8 @@ export interface StuckFacts {
   /** The marks that any step accepts. */
   readonly marks: readonly Mark[];
   readonly canResume: boolean;
-  /** Whether a retry replaces the waiting rollback. */
-  readonly canGoForward: boolean;
+  /** Set if a retry replaces the waiting rollback. */
+  readonly forwardRetry: StuckStepSummary['forwardRetry'];
 }
 
 interface ValuePreviews {

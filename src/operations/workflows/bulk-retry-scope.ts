@@ -1,4 +1,5 @@
-// A bulk retry selects only root workflows, and leaves out those that somebody has stopped.
+// A bulk retry selects only root workflows, and leaves out those that somebody has stopped. Neither rule applies
+// to a retry that stays in its run.
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { isCommandEntry, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
@@ -10,14 +11,26 @@ import { hasReceivedCancellation } from '../../workflow/records/received-cancell
 import { awaitResultNameOf } from '../../workflow/replay/child-commands.js';
 import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
 import { findRerunRisks } from '../../workflow/rerun/repeated-work.js';
+import { retriesInPlace } from '../../workflow/rerun/stuck-retry.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 interface FailedChild {
   readonly key: WorkflowKey;
+  readonly at: number;
   readonly error: JournalError;
   /** Where the parent's journal has the failure. */
   readonly index: number;
+}
+
+/** Whether a retry only gives a held step or a failed compensation new attempts. */
+export async function staysInItsRun(
+  operations: WorkflowOperations,
+  record: WorkflowRecord,
+  memo: ReadMemo,
+): Promise<boolean> {
+  if (record.status !== 'stuck') return false;
+  return memo.once('stays in its run', record, async () => retriesInPlace(await historyOf(operations, record)));
 }
 
 /**
@@ -96,23 +109,30 @@ async function wasChildStopped(
 /** A child that ended after the failure was usually stopped by the failing run itself. */
 function childrenThatFailedFirst(history: WorkflowHistory): readonly FailedChild[] {
   const failure = findFailurePoint(history, undefined);
-  return failedChildrenToRerun(history, undefined).filter(({ index }) => index <= failure.index);
+  // An operator has answered for a terminated child, which a retry then starts over.
+  const askedAbout = new Set(history.journal.filter(isCommandEntry).map(({ question }) => question?.about));
+  const answered = failedChildrenOf(history).filter(({ at }) => askedAbout.has(at));
+  return [...failedChildrenToRerun(history, undefined), ...answered].filter(({ index }) => index <= failure.index);
 }
 
 /**
  * Leaves out the children that a scope has stopped. A child with a compensation that the failing run itself cancelled
  * stays, because the history records that like a cancellation from outside.
  */
+function failedChildrenOf({ journal }: WorkflowHistory): readonly FailedChild[] {
+  const commands = journal.filter(isCommandEntry);
+  return journal.flatMap((entry, index) => {
+    if (entry.kind !== 'failed' || entry.isStopped === true) return [];
+    const { name = '', child: id } = commands[entry.at] ?? {};
+    return id === undefined ? [] : { key: { name, id }, at: entry.at, error: entry.error, index };
+  });
+}
+
 export function failedChildrenToRerun(
   history: WorkflowHistory,
   from: string | number | undefined,
 ): readonly FailedChild[] {
-  const commands = history.journal.filter(isCommandEntry);
-  const failed = history.journal.flatMap((entry, index) => {
-    if (entry.kind !== 'failed' || entry.isStopped === true) return [];
-    const { name = '', child: id } = commands[entry.at] ?? {};
-    return id === undefined ? [] : { key: { name, id }, error: entry.error, index };
-  });
+  const failed = failedChildrenOf(history);
   if (failed.length === 0) return [];
   const rerun = new Set(findRerunRisks(history, { kind: 'retry', from }).childrenInDoubt.map(workflowKeyString));
   return failed.filter(({ key }) => rerun.has(workflowKeyString(key)));

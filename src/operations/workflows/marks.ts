@@ -15,7 +15,7 @@ export interface MarkRequest {
 
 export interface StuckStepSummary extends Pick<
   StuckStep,
-  'kind' | 'stepName' | 'stepNumber' | 'idempotencyKey' | 'hasUnansweredRequest'
+  'kind' | 'stepName' | 'stepNumber' | 'idempotencyKey' | 'hasUnansweredRequest' | 'forwardRetry'
 > {
   /** Set if this is about a child. */
   readonly childId: string | undefined;
@@ -55,6 +55,7 @@ export function summarizeStuckStep(step: StuckStep, redact: Redact | undefined):
     stepNumber,
     idempotencyKey: idempotencyKey && redactText(idempotencyKey, redact),
     hasUnansweredRequest,
+    forwardRetry: step.forwardRetry,
     hasLateResult: late !== undefined,
     otherInnerSteps: effect?.otherCount ?? 0,
     childId: child?.id,

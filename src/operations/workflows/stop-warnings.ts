@@ -2,8 +2,9 @@
 // not keep an operator from stopping the workflow.
 import { redactText } from '../../core/outcome/redaction.js';
 import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
+import { hasEnded, hasIrreversibleWork } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { cancellationTooLateError } from '../../workflow/define/workflow-errors.js';
 import { commandsWithUnansweredRequest } from '../../workflow/records/unanswered-requests.js';
 import { describeWait } from '../../workflow/replay/command.js';
 import { mapInGroups } from './bulk-groups.js';
@@ -22,6 +23,16 @@ export async function findAlreadyCancelled(
   const cancelled: WorkflowKey[] = [];
   for await (const group of mapInGroups(operations, active, keepIfCancelled)) cancelled.push(...group.flat());
   return cancelled;
+}
+
+/** Lets a dry run or a question refuse what the cancellation would. @throws WorkflowError WORKFLOW_IRREVERSIBLE */
+export async function requireReversible(
+  operations: WorkflowOperations,
+  { name, id, status }: WorkflowRecord,
+): Promise<void> {
+  if (hasEnded(status) || status === 'blocked') return;
+  const history = await operations.clientFor(name).history(name, id).catch(ignoreOutOfReach);
+  if (hasIrreversibleWork(history?.journal ?? [])) throw cancellationTooLateError({ name, id });
 }
 
 /** Describes the remote steps and compensations whose request a termination cannot take back. */

@@ -16,7 +16,7 @@ interface Kit {
 
 /** A query or update runs workflow code, which needs turns of the clock while the test awaits the answer. */
 export function settleDuringQueriesAndUpdates(workflows: Workflows, kit: Kit): void {
-  wrapInPlace(workflows, ['query', 'runUpdate', 'resolve'], (call) => {
+  wrapInPlace(workflows, ['query', 'runUpdate', 'resolve', 'awaitResumeVerdict'], (call) => {
     void kit.settled();
     return call();
   });

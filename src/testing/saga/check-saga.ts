@@ -29,8 +29,8 @@ const CHECK_SAGA_OPTIONS = {
  * Runs a saga once without a fault, and then once for each fault at each step and compensation, children included. The
  * step is refused, its answer is lost, or the saga is cancelled before, during or after it.
  *
- * A run fails if the scenario's `check` throws, or if the effect of a step is neither kept by a completed run, undone
- * once, nor left to the operator of a stuck run.
+ * A run fails if the scenario's `check` throws, or if the effect of a step is neither kept, undone once, nor left to
+ * the operator of a stuck run. The call also fails if a step of a saga has no `compensate`.
  * @param newScenario Creates a fresh scenario for each run.
  * @returns The names of the faults that were tried.
  * @throws Error that names the faults whose runs failed; ConfigurationError
@@ -55,6 +55,7 @@ export async function checkSaga(
   const { only } = options;
   const tried: string[] = [];
   const failures: Failure[] = [];
+  const undeclared = new Set<string>();
   await exploreFaults(async (faults) => {
     const fault = nameOfFaults(faults);
     const isJudged = only === undefined || only === fault;
@@ -63,9 +64,11 @@ export async function checkSaga(
     checkSagaScenario(scenario, check);
     const trial = new SagaTrial(scenario, faults);
     const steps = await trial.play();
-    if (!isJudged) return steps;
+    const verdict = isJudged ? await trial.judge() : undefined;
+    trial.close();
+    if (verdict === undefined) return steps;
     tried.push(fault);
-    const verdict = await trial.judge();
+    for (const step of steps.filter(isUndeclared)) undeclared.add(`${step.name} of ${step.workflow.name}`);
     if (verdict.problems.length === 0) return steps;
     failures.push({ fault, ...verdict });
     // Every other run would repeat the problems of a run without a fault.
@@ -74,8 +77,18 @@ export async function checkSaga(
   if (tried.length === 0) {
     throw new ConfigurationError([`checkSaga: "only" names no fault of this scenario: ${JSON.stringify(only)}`]);
   }
-  if (failures.length > 0) throw failuresError(failures, tried.length);
+  if (failures.length > 0) throw failuresError(failures, tried.length, undeclared);
+  if (undeclared.size > 0) throw new Error(`checkSaga: ${describeUndeclared(undeclared)}`);
   return tried;
+}
+
+/** A step that has never succeeded, such as a check that refuses the order, leaves nothing to undo. */
+function isUndeclared(step: SeenStep): boolean {
+  return !step.isCompensation && step.undo === undefined && step.hasSucceeded && step.isOfSaga();
+}
+
+function describeUndeclared(steps: ReadonlySet<string>): string {
+  return `these steps do not say what a rollback does with them: ${[...steps].join(', ')}. Give each a "compensate": a function, 'unnecessary' or 'impossible'`;
 }
 
 /**
@@ -98,7 +111,7 @@ async function exploreFaults(play: (faults: readonly SagaFault[]) => Promise<rea
 }
 
 /** Shows each problem with the first fault that caused it. */
-function failuresError(failures: readonly Failure[], runCount: number): Error {
+function failuresError(failures: readonly Failure[], runCount: number, undeclared: ReadonlySet<string>): Error {
   const knownProblems = new Set<string>();
   const sections: string[] = [];
   for (const { fault, problems } of failures) {
@@ -112,6 +125,7 @@ function failuresError(failures: readonly Failure[], runCount: number): Error {
     `checkSaga: ${failures.length} of ${runCount} runs failed`,
     ...sections.slice(0, MAX_FAILURES_SHOWN),
     ...(hiddenCount > 0 ? [`Runs with other problems: ${hiddenCount}`] : []),
+    ...(undeclared.size > 0 ? [`Also, ${describeUndeclared(undeclared)}`] : []),
     `To try one fault alone, pass { only: ${JSON.stringify(failures[0]?.fault)} }`,
   ].join('\n\n');
   const cause = failures.find(({ error }) => error !== undefined)?.error;

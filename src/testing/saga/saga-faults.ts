@@ -1,4 +1,5 @@
 // The faults that `checkSaga` injects at a step, and their names.
+import type { CompensationWord } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 /** Refusals come first, so that a refusal causes the rollback in which a compensation gets its own faults. */
@@ -29,7 +30,10 @@ export interface SeenStep {
   readonly at: number;
   readonly idempotencyKey: string;
   readonly isCompensation: boolean;
-  readonly hasCompensation: boolean;
+  /** What its `compensate` says, if anything. */
+  readonly undo: 'compensation' | CompensationWord | undefined;
+  /** Its run or an ancestor uses `compensate`, by now or later. */
+  isOfSaga(): boolean;
   /** Its writes roll back unless its result commits with them. */
   readonly isTransactional: boolean;
   /** An attempt has done the work, whether or not the workflow received its answer. */

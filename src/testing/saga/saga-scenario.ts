@@ -11,8 +11,6 @@ export interface SagaScenario extends CrashScenario {
    * has had its effect twice.
    */
   readonly check: (run: SagaRun) => unknown;
-  /** The names of the steps that only read, or whose effect may stay after a rollback. @default none */
-  readonly nothingToUndo?: readonly string[] | undefined;
   /** How long the workflows may take after the last event. A run ends as soon as they have. @default 30 days */
   readonly lastsMs?: number | undefined;
 }
@@ -30,9 +28,5 @@ export function checkSagaScenario(scenario: SagaScenario, check: OptionChecker):
   check.required({ check: scenario.check }, { check: 'a function that asserts what the fakes hold' });
   check.function('check', scenario.check);
   check.durationMs('lastsMs', scenario.lastsMs);
-  const names: unknown = scenario.nothingToUndo ?? [];
-  if (!Array.isArray(names) || names.some((name) => typeof name !== 'string')) {
-    check.problem('"nothingToUndo" of the scenario must be an array of step names');
-  }
   check.throwIfAny();
 }

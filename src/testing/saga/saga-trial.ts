@@ -45,10 +45,10 @@ export class SagaTrial {
       awaitFake: (call) => this.#clock.awaitFake(call),
     });
     const { store } = this.#recorder;
-    const { definitions, events, handlers, steps } = scenario;
+    const { definitions, events, handlers, plugins, steps } = scenario;
     this.#run = new ScenarioRun(
-      { definitions, events, handlers, steps, resolve: scenario.resolve?.bind(scenario) },
-      { store, wrapStep: this.#injector.wrapStep, plugins: [this.#injector.plugin], workerOptions: WORKER_OPTIONS },
+      { definitions, events, handlers, plugins, steps, resolve: scenario.resolve?.bind(scenario) },
+      { store, wrapStep: this.#injector.wrapStep, plugin: this.#injector.plugin, workerOptions: WORKER_OPTIONS },
     );
     const { clock, broker } = this.#run.world;
     this.#clock = new SagaClock({ clock, broker, store, workflows: this.#definitions });
@@ -66,8 +66,7 @@ export class SagaTrial {
     const runs = await this.#recorder.readRuns();
     const { steps } = this.#injector;
     const failedScopes = await findFailedScopes(runs, this.#definitions, this.#scenario.resolve?.());
-    const { nothingToUndo = [] } = this.#scenario;
-    const problems = [...violations, ...auditSaga({ runs, steps, failedScopes, nothingToUndo })];
+    const problems = [...violations, ...auditSaga({ runs, steps, failedScopes })];
     if (problems.length === 0) problems.push(...this.#findUntestedWork());
     try {
       const run = { ...result, fault: nameOfFaults(this.#faults), status: this.#statusOf(result) };
@@ -77,6 +76,11 @@ export class SagaTrial {
       const error = toError(thrown);
       return { problems: [...problems, `"check" failed: ${error.message}`], error };
     }
+  }
+
+  /** Call before the next trial begins. */
+  close(): void {
+    this.#run.forgetRecords();
   }
 
   #findUntestedWork(): readonly string[] {

@@ -26,6 +26,8 @@ export interface CrashScenario {
   readonly steps?: WorkflowStepStubs | undefined;
   /** Handlers to run alongside the workflows, such as step workers. Created for each process. @default none */
   readonly handlers?: RuntimeOptions['handlers'] | undefined;
+  /** The plugins of the application's config. @default none */
+  readonly plugins?: RuntimeOptions['plugins'] | undefined;
   /** The starts, signals and cancellations to send, each at its `afterMs`. */
   readonly events: readonly CrashEvent[];
   /** The maximum time needed after the last event, including crash recovery. @default 10 minutes */

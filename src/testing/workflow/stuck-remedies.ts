@@ -51,11 +51,12 @@ function remedyFor({ name, id }: WorkflowKey, { kind, stepName, stepNumber, effe
   const step = JSON.stringify(effect?.step ?? stepName);
   switch (kind) {
     case 'held-step':
-    case 'unknown-effect':
       return `let ${step} return poison() instead of throwing if it has had no effect, or call workflows.markFailed(${run}, ${stepNumber})`;
+    case 'unknown-effect':
+      return `give ${step} a "compensate": a function, 'unnecessary' or 'impossible'. Or let it return poison() if it has had no effect, or call workflows.markFailed(${run}, ${stepNumber})`;
     case 'completed-child':
       return `give flow.child a "compensate" that undoes ${step}, or call workflows.markDone(${run}, ${stepNumber})`;
     case 'failed-compensation':
-      return `let the compensation of ${step} succeed and call workflows.resume(${run}), or call workflows.markDone(${run}, ${stepNumber})`;
+      return `let the compensation of ${step} succeed and call workflows.retry(${run}), or call workflows.markDone(${run}, ${stepNumber})`;
   }
 }

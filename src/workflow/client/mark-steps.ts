@@ -96,10 +96,10 @@ export function selectStuckSteps(run: Run, mark: Mark, step: StepSelector): read
 
 function describeOtherRemedy({ kind }: StuckStep, subject: string): string {
   if (kind === 'held-step') {
-    return `is held at ${subject}, which is no compensation; fix the cause and resume the workflow, or mark the step as failed if it had no effect`;
+    return `is held at ${subject}, which is no compensation; fix the cause and retry the workflow, or mark the step as failed if it had no effect`;
   }
   if (kind === 'completed-child') return `waits until ${subject} is undone; ${COMPLETED_CHILD_REMEDY}`;
-  return `waits until ${subject} is undone; resume the workflow, or undo it by hand and mark it as done`;
+  return `waits until ${subject} is undone; retry the workflow, or undo it by hand and mark it as done`;
 }
 
 function toAnswerEntry({ kind, at, error, late }: StuckStep, mark: Mark, atMs: number): JournalEntry {

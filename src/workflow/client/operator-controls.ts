@@ -18,18 +18,6 @@ export async function sendOperatorCommand(host: ClientHost, key: WorkflowKey, co
   host.dispatch(key, false);
 }
 
-/**
- * A resume that cannot be checked is sent anyway, and waits for the end of the pause.
- * @throws WorkflowError ILLEGAL_STATE
- */
-export async function rejectResumeOfPaused(host: ClientHost, key: WorkflowKey): Promise<void> {
-  if (await isPaused(host, key).catch(() => false)) throw resumeOfPausedError(key);
-}
-
-export function resumeOfPausedError(key: WorkflowKey): Error {
-  return wrongStateError(key, 'is paused, and a resume does not end a pause; use "unpause"');
-}
-
 async function isPaused(host: ClientHost, key: WorkflowKey): Promise<boolean> {
   return hasOpenPause(await host.records.quiet.inboxes.items(key));
 }

@@ -3,6 +3,7 @@ import { seconds } from '../../core/base/options.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
+import { decodeEvent } from '../records/inbox-item.js';
 import type { ClientHost } from './client-host.js';
 
 /** If the caller crashes, a worker takes the run over after this time. */
@@ -10,6 +11,15 @@ const LEASE_MS = seconds(10);
 
 export function runChangedError(key: WorkflowKey): Error {
   return wrongStateError(key, 'has been retried or replaced since; review it and try again');
+}
+
+/** A resume is an answer, also before a worker has read it. */
+export function hasUnreadResume({ inbox }: Pick<WorkflowSnapshot, 'inbox'>): boolean {
+  return inbox.some((event) => decodeEvent(event).kind === 'resume');
+}
+
+export function alreadyResumedError(key: WorkflowKey): Error {
+  return wrongStateError(key, 'has already been resumed or retried; review it and try again');
 }
 
 /**
@@ -27,6 +37,7 @@ export async function leaseStuckRun<T>(
   if (leased === undefined) throw wrongStateError(key, 'is being changed by another process; review it and try again');
   try {
     if (leased.record.seed !== seed) throw runChangedError(key);
+    if (hasUnreadResume(leased)) throw alreadyResumedError(key);
     return { leased, checked: check(leased) };
   } catch (error) {
     const { status, waits, error: reason } = leased.record;
@@ -71,7 +82,7 @@ export async function writeAndRelease(
     }
   } catch (error) {
     // The entries are stored, so the call has not failed.
-    host.logger.warn('a workflow waits until the lease of markDone() or markFailed() expires', {
+    host.logger.warn("a workflow waits until the lease of an operator's answer expires", {
       workflow: key.name,
       id: key.id,
       error,

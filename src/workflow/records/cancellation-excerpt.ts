@@ -1,12 +1,17 @@
-// The part of a run that tells its children whether a cancellation may be on its way to them.
+// The part of a run that tells whether it can be cancelled, and whether a cancellation may be on its way to its children.
+import { hasIrreversibleWork } from '../../core/records/workflow-journal.js';
 import type { TextMatch, WorkflowParent, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { decodeLeftChildren } from './left-children.js';
 
-/** Cancel events and entries, the starts of detached children, and the children of a replaced run. */
-export const CANCELLATION_MATCHES: readonly TextMatch[] = ['"cancel"', '"cancelled"', '"start"', '"left"'].map(
-  (contains) => ({ contains }),
-);
+/** Cancel events and entries, irreversible work, the starts of detached children, and the children of a replaced run. */
+export const CANCELLATION_MATCHES: readonly TextMatch[] = [
+  '"cancel"',
+  '"cancelled"',
+  '"hasIrreversibleWork"',
+  '"start"',
+  '"left"',
+].map((contains) => ({ contains }));
 
 export interface CancellationExcerpt {
   readonly run: number;
@@ -15,6 +20,7 @@ export interface CancellationExcerpt {
   /** When the latest cancellation was stored or took effect, or -Infinity. */
   readonly cancelledMs: number;
   readonly hasTimedOut: boolean;
+  readonly hasIrreversibleWork: boolean;
   readonly detachedCommands: ReadonlySet<number>;
   /** When the previous run left each of its attached children, by `workflowKeyString`. */
   readonly leftMsByChild: ReadonlyMap<string, number>;
@@ -30,6 +36,7 @@ export function toCancellationExcerpt({ record, journal, inbox }: WorkflowSnapsh
     createdMs: record.createdMs,
     cancelledMs: Math.max(entry?.atMs ?? -Infinity, event?.atMs ?? -Infinity),
     hasTimedOut: journal.some((each) => each.kind === 'cancelled' && each.timeoutMs !== undefined),
+    hasIrreversibleWork: hasIrreversibleWork(journal),
     detachedCommands: new Set(
       journal.flatMap((each) => (each.kind === 'command' && each.awaits === 'start' ? each.at : [])),
     ),

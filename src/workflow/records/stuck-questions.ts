@@ -4,6 +4,7 @@ import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
+import { answersOf, type StuckAnswer } from './stuck-answers.js';
 import type { StuckStep } from './stuck-commands.js';
 
 export const COMPLETED_CHILD_REMEDY: string =
@@ -17,33 +18,42 @@ export function stuckRunError(key: WorkflowKey, first: StuckStep, count: number,
   return { ...first.error, message: `${first.error.message}. ${question}${others}` };
 }
 
+/** The question, the key and the answers on one line. */
 export function describeQuestion(key: WorkflowKey, step: StuckStep): string {
-  const command = (action: string, ...operands: readonly string[]): string =>
-    `"${formatCommand(`workflows ${action}`, [key.name, key.id, ...operands])}"`;
-  const resume = command('resume');
-  const markFailed = command('mark-failed', String(step.stepNumber));
-  const markDone = command('mark-done', String(step.stepNumber));
-  const askProvider = `Ask its provider about the idempotency key ${step.idempotencyKey}.`;
+  const answers = answersOf(step).map(
+    (answer) => `${answer.label}: run "${commandOf(key, step, answer)}". ${answer.consequence}`,
+  );
+  const hint = step.idempotencyKey && `Ask its provider about the idempotency key ${step.idempotencyKey}.`;
+  return [questionOf(step), hint, ...answers].filter(Boolean).join(' ');
+}
+
+export function questionOf(step: StuckStep): string {
   const subject = describeSubject(step);
   switch (step.kind) {
     case 'held-step': {
       const late =
         step.late === undefined
           ? ''
-          : ' An attempt has returned a value after its abort, which the history shows and which the compensation then receives.';
-      return `Did ${subject} have its effect? ${askProvider} To try again with that key, run ${resume}. If it had none, run ${markFailed}.${late}`;
+          : ' An attempt has returned a value after its abort, which the history shows and which the compensation receives if the step fails.';
+      return `Did ${subject} have its effect?${late}`;
     }
     case 'unknown-effect': {
-      const otherCount = step.effect?.otherCount ?? 0;
+      const { otherCount = 0, hasFinished = false } = step.effect ?? {};
+      const state = hasFinished ? 'It has finished, and the rollback' : 'The rollback';
       const others = otherCount === 0 ? '' : ` The same holds for ${otherCount} more of the child's steps.`;
-      const forward = step.canRetry ? ` To go forward with that key, run ${command('retry')}.` : '';
-      return `Did ${subject} have its effect? The rollback waits for the answer. ${askProvider}${others}${forward} If it had none, run ${markFailed}. If you have undone it by hand, run ${markDone}.`;
+      return `Did ${subject} have its effect? ${state} waits for the answer.${others}`;
     }
     case 'completed-child':
-      return `Has the work of ${subject} been undone? The rollback waits, because it cannot run the compensations of a run that has ended. Undo the work by hand and run ${markDone}, or give flow.child() a "compensate" and run ${resume}.`;
+      return `Has the work of ${subject} been undone? The rollback waits, because it cannot run that child's compensations.`;
     case 'failed-compensation':
-      return `Has ${subject} been undone? Its compensation has the idempotency key ${step.idempotencyKey}. To try again with that key, run ${resume}. If you have undone it by hand, run ${markDone}.`;
+      return `Has ${subject} been undone? Its compensation has failed.`;
   }
+}
+
+export function commandOf({ name, id }: WorkflowKey, step: StuckStep, { action, needsForce }: StuckAnswer): string {
+  const isMark = action === 'mark-done' || action === 'mark-failed';
+  const operands = isMark ? [name, id, String(step.stepNumber)] : [name, id];
+  return formatCommand(`workflows ${action}${needsForce === true ? ' --force' : ''}`, operands);
 }
 
 function describeSubject({ stepName, child, effect }: StuckStep): string {

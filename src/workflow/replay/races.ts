@@ -1,8 +1,11 @@
 // Implements `flow.race`: stops the waits and scopes that lose, and opens a wait again when the code returns to it.
 import { toError } from '../../core/base/errors.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import { lostRaceTooLateError } from '../define/workflow-errors.js';
 import { CancellationScope } from './cancellation-scope.js';
 import { Command } from './command.js';
+import { SleepCommand } from './commands/waits.js';
+import type { PointOfNoReturn } from './point-of-no-return.js';
 import type { CancellationScopes } from './scopes.js';
 
 export interface RaceHost {
@@ -10,7 +13,9 @@ export interface RaceHost {
   readonly scopes: CancellationScopes;
   /** Whether a wait of this run has lost a race. Until then, an await has nothing to reopen. */
   hasLostWaits: boolean;
+  readonly settler: { readonly pointOfNoReturn: PointOfNoReturn };
   reopen(wait: Command): void;
+  fail(error: Error, cause: Command | undefined): void;
 }
 
 /** The waits, scopes and other flow promises that a flow promise needs. A decided race needs none. */
@@ -40,32 +45,49 @@ function* allPartsOf(promise: unknown): Generator {
 
 export function race(host: RaceHost, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
   const undecided = Object.values(entries);
-  const decide = (settle: () => void): void => {
-    for (const promise of undecided.splice(0)) stopLoser(host, promise);
-    settle();
-  };
   const create = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
+      const decide = (winning: PromiseLike<unknown>, settle: () => void): void => {
+        if (undecided.length === 0) return;
+        const losingScopes = undecided.splice(0).flatMap((promise) => stopLoser(host, promise));
+        // The code would take the work of a losing scope for undone, and might do it again.
+        host.settler.pointOfNoReturn.whenDecided(losingScopes, (isPassed) =>
+          isPassed ? reject(failForLostRace(host, winning)) : settle(),
+        );
+      };
       for (const [winner, promise] of Object.entries(entries)) {
         promise.then(
-          (value) => decide(() => resolve({ winner, value })),
-          (error: unknown) => decide(() => reject(toError(error))),
+          (value) => decide(promise, () => resolve({ winner, value })),
+          (error: unknown) => decide(promise, () => reject(toError(error))),
         );
       }
     });
   return linkToParts(host, undecided, host.promises.race(undecided, create));
 }
 
-function stopLoser(host: RaceHost, promise: PromiseLike<unknown>): void {
+/** A retry starts a timer that has won again, so that the scope can finish. */
+function failForLostRace(host: RaceHost, winning: PromiseLike<unknown>): Error {
+  const error = lostRaceTooLateError();
+  const timer = allPartsOf(winning).find((part) => part instanceof SleepCommand && part.state === 'settled');
+  host.fail(error, timer as Command | undefined);
+  return error;
+}
+
+/** @returns the scopes that have yet to end */
+function stopLoser(host: RaceHost, promise: PromiseLike<unknown>): readonly CancellationScope[] {
+  const unfinished: CancellationScope[] = [];
   for (const operation of allPartsOf(promise)) {
-    if (operation instanceof CancellationScope) host.scopes.cancel(operation);
-    else if (operation instanceof Command && operation.state === 'open') {
+    if (operation instanceof CancellationScope) {
+      if (operation.phase === 'running' || operation.phase === 'failing') unfinished.push(operation);
+      host.scopes.cancel(operation);
+    } else if (operation instanceof Command && operation.state === 'open') {
       operation.state = 'withdrawn';
       operation.hasLostRace = true;
       host.hasLostWaits = true;
       ignoreCatchCalls(host, promise as Promise<unknown>);
     }
   }
+  return unfinished;
 }
 
 /** Code that only silences a loser does not wait for it, so that wait must not consume the next signal. */

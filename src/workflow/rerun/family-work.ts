@@ -17,7 +17,7 @@ export interface ChildWork extends OwnWork, Pick<WorkflowRecord, 'parent' | 'sta
 export interface FamilyReader {
   /** The workflow types that are known to be in this store. */
   readonly names: readonly string[];
-  /** Whether to read the children that `from` repeats, which only a dry run or a refusal lists. @default false */
+  /** Whether to read the children that a forced `from` repeats, which only a dry run or a refusal lists. @default false */
   readonly readsRepeats?: boolean | undefined;
   /** @returns the result of `summarizeChild` */
   readonly readChild: (child: OpenChild) => Promise<ChildWork | undefined>;
@@ -50,7 +50,9 @@ export async function findFamilyWork(
   const own = findOwnWork(run, cut, request);
   const standing: FamilyWork[] = [...own.standing];
   const family = new Map<string, Descendant>();
-  const firstUnread = reader.readsRepeats === true ? undefined : cut.point.firstRerunCommand;
+  // Any child may have an unfinished compensation.
+  const readsAll = reader.readsRepeats === true || request.force !== true;
+  const firstUnread = readsAll ? undefined : cut.point.firstRerunCommand;
   for (const child of own.children.filter(({ at }) => at < (firstUnread ?? Infinity))) {
     family.set(workflowKeyString(child.key), { ...child, parent: run.record, isInResumedChild: child.resumes });
   }
@@ -75,7 +77,7 @@ function describeChildWork(
   const open = standing.filter(({ state }) => state !== IN_DOUBT || !isSettledByHand);
   return [
     ...states.map((state) => ({ subject: name, state, at })),
-    ...open.map(({ subject, state }) => ({ subject: `${subject} of ${name}`, state, at, isInResumedChild })),
+    ...open.map((work) => ({ ...work, subject: `${work.subject} of ${name}`, at, isInResumedChild })),
   ];
 }
 

@@ -22,7 +22,8 @@ export async function findDroppedWork(
 ): Promise<DroppedWork> {
   const cut = findCut(run, request);
   const work = await findFamilyWork(reader, run, request, cut);
-  const isRepeated = ({ at }: FamilyWork): boolean => at >= (cut.point.firstRerunCommand ?? NaN);
+  const isRepeated = ({ at, needsForce }: FamilyWork): boolean =>
+    at >= (cut.point.firstRerunCommand ?? NaN) && (needsForce !== true || request.force === true);
   return { repeats: work.filter(isRepeated), standing: work.filter((each) => !isRepeated(each)) };
 }
 
@@ -34,7 +35,7 @@ export async function describeRefusal(
   { standing, forks }: Readonly<Record<'standing' | 'forks', readonly FamilyWork[]>>,
 ): Promise<string> {
   const standingWith = async (choice: RerunChoice): Promise<readonly FamilyWork[]> =>
-    (await findDroppedWork(reader, run, { kind, ...choice })).standing;
+    (await findDroppedWork(reader, run, { kind, ...choice, force: true })).standing;
   const all = [...standing, ...forks];
   const sentences = [`has work that may still stand: ${listStandingWork(all)}`];
   if (from === undefined && forks.length === 0 && (await standingWith({ keepFinished: true })).length === 0) {
@@ -53,7 +54,14 @@ export async function describeRefusal(
   sentences.push(
     `To do that work a second time, with new idempotency keys, set "from" to ${JSON.stringify(selectorOf(run, start))} (--from), or to an earlier step that the work has undone`,
   );
-  const { repeats } = await findDroppedWork({ ...reader, readsRepeats: true }, run, { kind, from: start.at });
+  if (all.some(({ needsForce }) => needsForce)) {
+    sentences.push('First finish each unfinished compensation by hand, and confirm that with "force" (--force)');
+  }
+  const { repeats } = await findDroppedWork({ ...reader, readsRepeats: true }, run, {
+    kind,
+    from: start.at,
+    force: true,
+  });
   const others = withoutListed(repeats, all);
   if (others.length > 0) sentences.push(`That "from" also repeats other work: ${listStandingWork(others)}`);
   return sentences.join('. ');

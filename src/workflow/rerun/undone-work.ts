@@ -12,6 +12,8 @@ export interface UndoneWork {
   readonly halfUndone: ReadonlySet<number>;
   /** The failed work of which an operator has said that it had no effect, or that the effect is undone. */
   readonly settledByHand: ReadonlySet<number>;
+  /** The completed children in which an operator may have undone a step that had finished. */
+  readonly partlyUndone: ReadonlySet<number>;
 }
 
 export function readUndoneWork(journal: readonly JournalEntry[], { inherited, placeOf }: RunTurns): UndoneWork {
@@ -21,16 +23,24 @@ export function readUndoneWork(journal: readonly JournalEntry[], { inherited, pl
   const undone = new Map([...inferUndoneSteps(journal), ...undoneEarlier].map((at) => [at, Infinity]));
   const halfUndone = new Set<number>();
   const settledByHand = new Set<number>();
+  const partlyUndone = new Set<number>();
   const indexes = new Map(journal.map((entry, index) => [entry, index]));
   for (const { command, lastEntry, lastAttempt } of histories) {
     const isFinished = lastEntry.kind === 'completed';
     const isByHand = isFinished && (lastEntry.isDoneByHand ?? lastEntry.isFailedByHand) === true;
-    if (isByHand && command.question?.kind === 'unknown-effect') settledByHand.add(command.question.about);
+    const endIndex = isFinished ? (indexes.get(lastEntry) ?? Infinity) : Infinity;
+    if (isByHand && command.question?.kind === 'unknown-effect') {
+      const { about, effect } = command.question;
+      const subject = histories[about];
+      if (subject?.lastEntry.kind !== 'completed') settledByHand.add(about);
+      else if (subject.command.child === undefined) undone.set(about, endIndex);
+      else if (effect?.hasFinished === true || effect?.otherCount !== undefined) partlyUndone.add(about);
+    }
     const at = undoneBy(command, lastEntry);
     if (at === undefined || (!isFinished && lastAttempt === undefined)) continue;
-    undone.set(at, isFinished ? (indexes.get(lastEntry) ?? Infinity) : Infinity);
+    undone.set(at, endIndex);
     // The new run looks for the commit of a transactional compensation.
     if (!isFinished && lastAttempt?.recordedUntilMs === undefined) halfUndone.add(at);
   }
-  return { undone, halfUndone, settledByHand };
+  return { undone, halfUndone, settledByHand, partlyUndone };
 }

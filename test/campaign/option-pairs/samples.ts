@@ -213,6 +213,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'workflow.patches': [{ current: ['insured'], retired: ['tracked'] }],
   'workflow.onStepExhausted': ['hold'],
   'workflow.stepTimeoutMs': [minutes(5)],
+  'workflow.outage': set(() => [{ dependency: 'bank', errors: [BankDown] }]),
   'workflow.limits': [OBJECT],
   'workflow.limits.concurrency': [1],
   'workflow.limits.rate': [{ limit: 1, perMs: 20 }],

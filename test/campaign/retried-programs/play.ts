@@ -163,7 +163,7 @@ class Incident {
     this.#events.push(`${id} asks about ${question.stepName}: ${question.kind}`);
     if (this.#random() < 0.3) return this.#stop('terminate');
     this.#provider.trouble = undefined;
-    if (question.canRetry && this.#random() < 0.6 && (await this.#rerun(stuck, 'retry'))) return;
+    if (question.forwardRetry === 'plain' && this.#random() < 0.6 && (await this.#rerun(stuck, 'retry'))) return;
     const { kind, child, stepNumber, idempotencyKey = '' } = question;
     const hasEffect = child !== undefined || this.#provider.isLive(idempotencyKey);
     if (kind === 'failed-compensation' || (kind === 'held-step' && hasEffect)) {

@@ -19,7 +19,7 @@ function school(calls: string[] = []) {
       await flow.step('seat', () => calls.push('seat'), { compensate: () => calls.push('unseat') });
       await flow.signal('marked');
       const average = marks.reduce((sum, mark) => sum + mark, 0) / marks.length;
-      await flow.step('file', () => calls.push('file'));
+      await flow.step('file', () => calls.push('file'), { compensate: 'unnecessary' });
       await flow.publish(grades, { average: String(average) });
       return `average: ${average}`;
     },

@@ -25,7 +25,7 @@ type CheckoutClass = new (payments: PaymentService) => {
 };
 
 export const loadCheckout = (ship: () => unknown = () => undefined) =>
-  (loadRecipe('payments', 'checkout.ts', { ship }) as { Checkout: CheckoutClass }).Checkout;
+  (loadRecipe('payments', 'checkout.ts', { ship, hasShipped: () => false }) as { Checkout: CheckoutClass }).Checkout;
 
 export type Shop = Awaited<ReturnType<typeof createShop>>;
 

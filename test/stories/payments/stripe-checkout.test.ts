@@ -40,19 +40,22 @@ describe.each(['processing', 'requires_action'] as const)('an order whose paymen
   });
 
   it.each([
-    { action: 'resume', expected: SHIPPED },
-    { action: 'cancel', expected: CANCELLED },
-  ] as const)('pays anew on $action if the payment fails days later', async ({ action, expected }) => {
-    const shop = await pendingOrder();
-    await shop.skipHours(72);
-    shop.stripe.settle(ID, 'failed');
+    { action: 'resume', expected: SHIPPED, count: 2 },
+    { action: 'cancel', expected: CANCELLED, count: 1 },
+  ] as const)(
+    'pays anew on resume, but not on cancel, if the payment fails days later: $action',
+    async ({ action, expected, count }) => {
+      const shop = await pendingOrder();
+      await shop.skipHours(72);
+      shop.stripe.settle(ID, 'failed');
 
-    if (action === 'cancel') await shop.order().cancel();
-    await shop.order().resume();
+      if (action === 'cancel') await shop.order().cancel();
+      await shop.order().resume();
 
-    expect(await shop.outcome()).toEqual(expected);
-    expect(shop.stripe.payments).toHaveLength(2);
-  });
+      expect(await shop.outcome()).toEqual(expected);
+      expect(shop.stripe.payments).toHaveLength(count);
+    },
+  );
 
   it('waits after a cancellation, and is refunded once it is paid', async () => {
     const shop = await pendingOrder();

@@ -32,7 +32,8 @@ export async function openStripeCheckout() {
     warehouse.isShipped = warehouse.hasStock;
     return warehouse.hasStock || poison('out of stock');
   };
-  const { Checkout } = loadRecipe('payments', 'checkout.ts', { ship }) as { Checkout: ServiceClass };
+  const hasShipped = () => warehouse.isShipped;
+  const { Checkout } = loadRecipe('payments', 'checkout.ts', { ship, hasShipped }) as { Checkout: ServiceClass };
   await fleet.deploy({ ...running(Checkout), resolve: () => new Checkout(payments), status: false });
   return {
     ...shop,

@@ -1,9 +1,9 @@
 // "Pause while a dependency is down" in docs/guides/retries.md, with real HTTP clients and a real server.
 import axios from 'axios';
-import { ServiceOutage, hours, minutes, success, topic, type Delivery, type Plugin } from 'pulsework';
+import { ServiceOutage, hours, minutes, success, topic, type Delivery } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { testRuntime } from 'pulsework/testing';
-import { defineWorkflow } from 'pulsework/workflow';
+import type { defineWorkflow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { HttpService, refusedFetch, stoppedService } from '../../support/servers/http-service.js';
@@ -90,34 +90,30 @@ it('three workers with the sample keep every order through 20 minutes of refusal
   expect(fleet.deadLetters('orders').map(({ payload }) => payload)).toEqual([{ id: 'without items' }]);
 });
 
-it('with the plugin of the steps guide, a step outlasts a refused and a reset fetch, and a bug fails', async () => {
+it('the workflow of the steps guide outlasts a refused and a reset fetch, and a bug uses its attempts', async () => {
   await using warehouse = await stoppedService();
-  const { stepErrors } = loadRecipe('workflow-steps', 'step-errors.ts') as { stepErrors: Plugin };
   let calls = 0;
   const reserve = async (url: string) => {
     calls += 1;
-    if (calls === 3) await warehouse.listen();
-    warehouse.behaviour = calls < 5 ? 'reset' : 'answer';
+    if (calls === 18) await warehouse.listen();
+    warehouse.behaviour = calls < 20 ? 'reset' : 'answer';
     await fetch(url, { method: 'PUT', body: 'A' });
   };
-  const reservation = defineWorkflow({
-    name: 'reservation',
-    version: 1,
-    input: z.string(),
-    run: (flow, url) => flow.step('reserve', () => reserve(url), { redelivery: { maxDeliveries: 1 } }),
-  });
-  await using kit = await testRuntime({ ...running(reservation), plugins: [stepErrors] });
+  const { reservation } = loadRecipe('workflow-steps', 'reservation.ts', { stock: { reserve } }) as {
+    reservation: ReturnType<typeof defineWorkflow>;
+  };
+  await using kit = await testRuntime(running(reservation));
   const endOf = async (id: string, input: string) => {
     await kit.workflows.start(reservation, { id, input });
     const statusAfterWait = async () => {
-      await kit.clock.advanceBy(500);
+      await kit.clock.advanceBy(minutes(1));
       return (await kit.workflows.describe(reservation, id))?.status;
     };
-    await expect.poll(statusAfterWait).toMatch(/completed|failed/);
+    await expect.poll(statusAfterWait).toMatch(/completed|stuck/);
     return statusAfterWait();
   };
 
   expect(await endOf('valid', warehouse.url)).toBe('completed');
-  expect(await endOf('bug', 'no URL')).toBe('failed');
+  expect(await endOf('bug', 'no URL')).toBe('stuck');
   expect(warehouse.bodies).toEqual(['A']);
 });

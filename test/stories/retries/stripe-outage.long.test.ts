@@ -1,5 +1,5 @@
-// "Treat errors differently in all steps" in docs/guides/workflow-steps.md, with Stripe's SDK and a server on loopback.
-import { ConnectionFailure, hours, minutes, on, seconds, skip, success, type Clock, type Plugin } from 'pulsework';
+// "Outlast an outage" in docs/guides/workflow-steps.md, with Stripe's SDK and a server on loopback.
+import { ConnectionFailure, ServiceOutage, hours, minutes, on, seconds, skip, success, type Clock } from 'pulsework';
 import { testRuntime, type TestFleet } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
 import { Stripe } from 'stripe';
@@ -7,15 +7,12 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { CARD_DECLINED, stripeAt } from '../../support/fixtures/stripe-client.js';
 import { HttpService, errorOf, stoppedService } from '../../support/servers/http-service.js';
-import { loadRecipe } from '../support/runbook-commands.js';
 import { billing, orders } from '../support/shop.js';
 import { running, startFleet } from '../support/story.js';
 
-const { stepErrors } = loadRecipe('workflow-steps', 'step-errors.ts') as { stepErrors: Plugin };
-
 type ChargeOptions = { readonly timeoutMs?: number; readonly onExhausted?: 'fail' };
 
-/** Three workers with a checkout that reserves and then charges. The charge has two attempts. */
+/** Three workers with a checkout that reserves and then charges. */
 async function openShop(
   charge: (idempotencyKey: string, clock: Clock) => Promise<unknown>,
   options: ChargeOptions = {},
@@ -25,6 +22,7 @@ async function openShop(
     name: 'checkout',
     version: 1,
     input: z.string(),
+    outage: [{ dependency: 'stripe', errors: [ServiceOutage] }],
     async run(flow, id) {
       await flow.step('reserve', () => id, { compensate: () => void released.push(id) });
       await flow.step(
@@ -32,14 +30,11 @@ async function openShop(
         async ({ idempotencyKey }) => {
           await charge(idempotencyKey, fleet.clock);
         },
-        {
-          redelivery: { maxDeliveries: 2 },
-          ...options,
-        },
+        options,
       );
     },
   });
-  const fleet: TestFleet = await startFleet({ ...running(checkout), plugins: [stepErrors] });
+  const fleet: TestFleet = await startFleet(running(checkout));
   await fleet.workflows.start(checkout, { id: 'A-1', input: 'A-1' });
   /** Virtual time does not wait for sockets, so poll this. */
   const statusAfter = async (waitMs: number) => {
@@ -85,7 +80,7 @@ it.each<[string, string, ChargeOptions, string[]]>([
   const shop = await openShop(chargeAt(service), options);
 
   await expect.poll(() => shop.statusAfter(minutes(1))).toBe(status);
-  expect(service.requestCount).toBe(2);
+  expect(service.requestCount).toBe(10);
   expect(shop.released).toEqual(released);
 });
 

@@ -49,11 +49,14 @@ const ship = (flow: ExtendedFlow, world: World) =>
   flow.step('ship', () => (world.isBroken ? retryAfter(100) : world.ran.push('ship')));
 const checkout: Run = (flow, world) => charge(flow, world).then(() => ship(flow, world));
 
-it('a held run that is cancelled compensates', async () => {
+it('a held run that is cancelled compensates once its step is known to have had no effect', async () => {
   const { fleet, state } = await start(checkout, HOLD);
   await fleet.advanceBy(minutes(1));
 
   await fleet.workflows.cancel('job', 'a');
+  await fleet.advanceBy(minutes(1));
+  expect([await statuses(fleet, 'job'), state.ran]).toEqual([['stuck'], ['charge']]);
+  await fleet.workflows.markFailed('job', 'a', 'ship');
   await fleet.advanceBy(minutes(1));
 
   expect([await statuses(fleet, 'job'), state.ran]).toEqual([['cancelled'], ['charge', 'refund']]);

@@ -47,7 +47,7 @@ it.each([
 
   await fleet.deploy(fix);
   await fleet.workflows.unpause('checkout', 'A-1');
-  await fleet.workflows.resume('checkout', 'A-1');
+  if (state === 'stuck') await fleet.workflows.resume('checkout', 'A-1');
   await fleet.advanceBy(minutes(5));
 
   expect([await statuses(fleet, 'checkout'), done]).toEqual([['failed'], ['reserve', 'charge', 'release']]);

@@ -10,7 +10,7 @@ import { commandsBySection } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
 
 const SECTION = new Map(commandsBySection('repair-steps')).get('Skip a compensation that was done by hand') ?? [];
-const [PAUSE = '', , , MARK_DONE = '', RESUME = '', ...CANCEL_AND_RESUME] = SECTION;
+const [PAUSE = '', , , MARK_DONE = '', UNPAUSE = '', ...CANCEL_AND_RESUME] = SECTION;
 const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(minutes(1)) };
 
 /** Starts the order `A-1` while the courier and the bank are down. */
@@ -58,7 +58,7 @@ it('a stuck refund that is marked as done never runs, although each command is p
   state.isDown = false;
 
   const codes: number[] = [];
-  for (const command of [PAUSE, PAUSE, MARK_DONE, MARK_DONE, RESUME, RESUME]) codes.push(await paste(command));
+  for (const command of [PAUSE, PAUSE, MARK_DONE, MARK_DONE, UNPAUSE, UNPAUSE]) codes.push(await paste(command));
 
   expect(codes).toEqual([0, 0, 0, 1, 0, 1]);
   expect([await status(), ledger]).toEqual(['failed', ['reserve', 'charge', 'release']]);
@@ -78,6 +78,7 @@ it.each([
   state.returnsEarly = true;
   state.isDown = false;
   for (const command of [...CANCEL_AND_RESUME, ...CANCEL_AND_RESUME]) await paste(command);
+  if (answer === fail) expect(await paste('pulsework workflows mark-failed checkout A-1 ship --yes')).toBe(0);
 
   expect([await status(), ledger]).toEqual([after, ['reserve', 'charge', 'release']]);
 });

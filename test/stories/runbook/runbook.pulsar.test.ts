@@ -616,7 +616,7 @@ incident(
 
 incident(
   'status shows a backlog and stuck workflows, and their work is then done once',
-  ['Find out why a backlog grows', 'Resume a stuck workflow'],
+  ['Find out why a backlog grows', 'Continue a stuck workflow'],
   async (site, expect) => {
     const keys = Array.from({ length: 20 }, (_, at) => `A-${at}`);
     const work: Record<string, string[]> = {};
@@ -651,15 +651,14 @@ incident(
     await expect.poll(() => work, WAIT).toEqual(each(keys, ['store', 'index']));
     for (const text of ['A-1', 'no parser']) expect(await site.next()).toContain(text);
     isFixed = true;
-    const [resumeOne = '', dryRun = '', resumeAll = ''] = site.commands.splice(0);
-    await site.run(resumeOne);
+    const [retryOne = '', dryRun = '', retryAll = ''] = site.commands.splice(0);
+    await site.run(retryOne);
     await expect.poll(() => workflows.list({ status: 'completed' }), WAIT).toHaveLength(1);
     expect(await site.run(dryRun)).toContain('19 workflows');
-    expect(await site.run(resumeAll)).toContain('Resumed 19 workflows');
+    expect(await site.run(retryAll)).toContain('Retried 19 workflows');
     await expect.poll(() => workflows.list({ status: 'completed' }), WAIT).toHaveLength(20);
 
-    expect(await site.run(resumeOne, 1)).toContain('has already ended');
-    expect(await site.run(resumeAll)).toContain('No workflows to resume');
+    for (const command of [retryOne, retryAll]) expect(await site.run(command)).toContain('No workflows to retry');
     expect(work).toEqual(each(keys, ['store', 'index', 'extract']));
   },
 );

@@ -47,6 +47,7 @@ it.each(['workflow', 'type'])(
 
 it.each([
   ['resume', ['charge', 'ship']],
+  ['retry', ['charge', 'ship']],
   ['cancel', ['charge', 'refund']],
 ] as const)('an exhausted step holds its run until %s', async (action, expected) => {
   const ran: string[] = [];
@@ -54,7 +55,7 @@ it.each([
   const { client, later, stalls } = await start(
     async (flow) => {
       await flow.step('charge', () => ran.push('charge'), { compensate: () => void ran.push('refund') });
-      await flow.step('ship', () => (isBroken ? retryAfter(100) : ran.push('ship')));
+      await flow.step('ship', () => (isBroken ? retryAfter(100) : ran.push('ship')), { compensate: 'unnecessary' });
     },
     { onStepExhausted: 'hold' },
   );
@@ -103,7 +104,7 @@ it('a retry of a pool gives no item the result of another, and names the repeate
   expect(await later()).toMatchObject({ result: [0, 1, 2, 3, 4, 5] });
 });
 
-it('a retry of a terminated stuck workflow is refused until "from" repeats the step that was not undone', async () => {
+it('a retry of a terminated stuck workflow is refused until a forced "from" repeats the step that was not undone', async () => {
   let isBroken = true;
   const { client, later } = await start(async (flow) => {
     await flow.step('charge', () => 1, { compensate: () => poison('not refundable') });
@@ -113,7 +114,8 @@ it('a retry of a terminated stuck workflow is refused until "from" repeats the s
   await later();
   await expect(client.retry('job', 'a')).rejects.toThrow('step "charge" has an unfinished compensation');
   isBroken = false;
-  await client.retry('job', 'a', { from: 'charge' });
+  await expect(client.retry('job', 'a', { from: 'charge' })).rejects.toThrow('confirm that with "force"');
+  await client.retry('job', 'a', { from: 'charge', force: true });
 
   expect(await later()).toMatchObject({ result: 'shipped' });
 });

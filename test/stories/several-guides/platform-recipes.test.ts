@@ -192,10 +192,15 @@ it("one runtime for each tenant: a removed tenant's messages wait for its return
 });
 
 it('error rules for steps: a declined card fails at once, and an outage of an hour uses no attempt', async () => {
-  const { stepErrors, CardDeclined, BankUnavailable } = loadRecipe('workflow-steps', 'step-errors.ts') as {
-    stepErrors: pulsework.Plugin;
-    CardDeclined: new () => Error;
-    BankUnavailable: new () => Error;
+  class CardDeclined extends Error {}
+  class BankUnavailable extends Error {}
+  const declinedCards: pulsework.Plugin = {
+    name: 'declined-cards',
+    aroundStep: (_step, next) =>
+      next().catch((error: unknown) => {
+        if (error instanceof CardDeclined) return pulsework.poison(error);
+        throw error;
+      }),
   };
   let isDown = true;
   let declines = 0;
@@ -209,9 +214,10 @@ it('error rules for steps: a declined card fails at once, and an outage of an ho
     name: 'pay',
     version: 1,
     input: z.string(),
+    outage: [{ dependency: 'bank', errors: [BankUnavailable] }],
     run: (flow, id) => flow.step('charge', () => charge(id)),
   });
-  const fleet = await startFleet({ ...running(pay), plugins: [stepErrors] });
+  const fleet = await startFleet({ ...running(pay), plugins: [declinedCards] });
   await startOrders(fleet, 'pay', ['paid', 'declined']);
 
   await fleet.advanceBy(minutes(60));

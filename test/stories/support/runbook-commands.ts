@@ -38,7 +38,7 @@ const WITH_STORY = new Set([
   'Serve other tenants during a flood',
   'Find a message',
   'Reprocess messages after a bad release',
-  'Resume a stuck workflow',
+  'Continue a stuck workflow',
   'Pause workflows while you fix a bug',
   'Retry failed workflows',
   'Correct wrong charges',

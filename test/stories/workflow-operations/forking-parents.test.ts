@@ -20,7 +20,8 @@ const payrun = defineWorkflow({
   name: 'payrun',
   version: 1,
   input: z.null(),
-  run: (flow) => flow.all([flow.child(pay, 0, { id: 'ann' }), flow.child(pay, hours(1), { id: 'bob' })]),
+  run: (flow) =>
+    flow.all([flow.child(pay, 0, { id: 'ann', compensate: 'unnecessary' }), flow.child(pay, hours(1), { id: 'bob' })]),
 });
 
 async function stopHalfway(stop: 'cancel' | 'terminate') {

@@ -107,10 +107,9 @@ describe('retry a child', () => {
               await flow.step('create', create, {
                 compensate: (key) => deleted.add(key),
               });
-              await flow.step('start', async () => {
-                await sleep(seconds(10));
-                return created.size <= failures ? poison('no capacity') : undefined;
-              });
+              const start = () =>
+                sleep(seconds(10)).then(() => (created.size <= failures ? poison('no capacity') : undefined));
+              await flow.step('start', start, { compensate: 'unnecessary' });
             },
           }),
           defineWorkflow({

@@ -119,7 +119,7 @@ describe('a step that calls flow', () => {
     const order = (isFixed: boolean) =>
       job((flow) =>
         Promise.all([
-          flow.step('agent', () => (isFixed ? 'id' : flow.uuid())),
+          flow.step('agent', () => (isFixed ? 'id' : flow.uuid()), { compensate: 'unnecessary' }),
           flow.step('charge', ({ idempotencyKey }) => (charged.add(idempotencyKey), idempotencyKey), {
             compensate: (key) => void refunded.push(key),
           }),

@@ -240,7 +240,7 @@ describe('a hold', () => {
           undone++;
         },
       });
-      await flow.step('extract', fail, ONCE);
+      await flow.step('extract', fail, { ...ONCE, compensate: 'unnecessary' });
     }, HOLDS);
     await start();
     await fleet.advanceBy(hours(1));

@@ -44,8 +44,10 @@ inVirtualTime('a failed workflow drops a polling step and does not retry a runni
   let attempts = 0;
   const { after } = await started(fleet, async (flow, work) => {
     await work('charge');
-    void flow.step('notify', () => fleet.pause(1_500).then(() => Promise.reject(new Error(`attempt ${++attempts}`))));
-    await flow.race({ ready: flow.step('poll', () => defer(300)), late: flow.sleep('deadline', seconds(1)) });
+    const notify = () => fleet.pause(1_500).then(() => Promise.reject(new Error(`attempt ${++attempts}`)));
+    const options = { compensate: 'unnecessary' } as const;
+    void flow.step('notify', notify, options);
+    await flow.race({ ready: flow.step('poll', () => defer(300), options), late: flow.sleep('deadline', seconds(1)) });
     throw flow.failure('no confirmation in time');
   });
 

@@ -76,7 +76,11 @@ it('a corrected run has the rest of its timeout', async () => {
 
 it.each<[string, Ending, string]>([
   ['outlasts its grace period if a mistake has blocked its child', mailing, 'running'],
-  ['times out if its child throws a TypeError', () => Promise.reject(new TypeError('no address')), 'cancelled'],
+  [
+    'times out, and asks about its child, if that throws a TypeError',
+    () => Promise.reject(new TypeError('no')),
+    'stuck',
+  ],
 ])('a parent %s', async (_, ending, status) => {
   const shop = new Shop();
   const shipping = workflow('shipping', async (flow) => {

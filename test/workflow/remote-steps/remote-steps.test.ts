@@ -252,7 +252,7 @@ it('an unfinished step still completes when a deploy changes it from local to re
   expect(await test.published('charges')).toEqual([INPUT]);
   await test.restart(backHere);
   // Whatever wakes it.
-  void test.workflows.resume(backHere, 'A-1');
+  void test.workflows.signal(backHere, 'A-1', 'wake', null);
 
   expect(await test.result(backHere, 'A-1')).toBe('here 3');
 });

@@ -110,7 +110,7 @@ it('a stopped step that finishes after the rollback of its scope is not taken fo
     flow.scope('fulfil', () =>
       flow.all([
         seller.pay(flow, 'charge', { seconds: 1 }).then(() => ship(flow, seller)),
-        seller.work(flow, 'pack', { seconds: 5 }),
+        seller.work(flow, 'pack', { seconds: 5, onCancel: 'stop' }),
       ]),
     ),
   );

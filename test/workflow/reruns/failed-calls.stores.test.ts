@@ -14,12 +14,11 @@ onEveryStore('start() and resume() warn about a failed workflow, but not about a
     const handle = await workflows.start(job, { id, input: 0 });
     await Promise.allSettled([handle.result()]);
     await workflows.start(job, { id, input: 0 });
-    await workflows.resume(job, id);
+    await expect(workflows.resume(job, id)).rejects.toThrow(`has already ended (${id})`);
     expect(await handle.describe()).toMatchObject({ status: id, run: 1 });
   }
 
   expect(fleet.logs.filter((line) => line.includes('no effect'))).toEqual([
     'start() has no effect on a failed workflow; use retry()',
-    'resume() has no effect on a failed workflow; use retry()',
   ]);
 });

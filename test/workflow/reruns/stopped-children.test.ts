@@ -52,6 +52,11 @@ describe.each([
   it('is refunded by such a retry after it was terminated', async () => {
     const { test, ledger, retry } = await failedOrder(fail, compensate);
     await test.workflows.terminate('part', 'P');
+    if (compensate !== undefined) {
+      // A saga asks about its terminated child.
+      await test.advanceBy(seconds(10));
+      await test.workflows.terminate('order', 'A');
+    }
 
     expect(await retry()).toEqual(['failed', 'cancelled']);
     expect(ledger).toEqual(['charge', 'refund']);

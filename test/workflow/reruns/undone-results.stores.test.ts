@@ -16,7 +16,7 @@ async function startOrder(fleet: VirtualFleet, code: Code, firstMs = minutes(1))
     define('order', (flow) => code(flow, shop)),
     define('payment', async (flow) => {
       const charge = await shop.pay(flow, 'balance');
-      await shop.work(flow, 'clear', { seconds: 10 });
+      await shop.work(flow, 'clear', { seconds: 10, onCancel: 'stop' });
       return charge;
     }),
     define('waiting', (flow) => flow.signal('go')),
@@ -147,7 +147,7 @@ inVirtualTime(
       await flow.race({
         hotel: flow.scope('hotel', async () => {
           await flow.step('hotel', () => shop.ledger.push('hotel'), { compensate });
-          await flow.step('confirm', ({ signal }) => rejectOnAbort(signal));
+          await flow.step('confirm', ({ signal }) => rejectOnAbort(signal), { onCancel: 'stop' });
         }),
         hostel: flow.scope('hostel', () => shop.pay(flow, 'hostel', { seconds: 4 })),
       });

@@ -93,7 +93,7 @@ describe('a completed child with compensations', () => {
     expect(undone(shop)).toEqual([]);
   });
 
-  it('does not hold a parent that has nothing to undo', async () => {
+  it('holds a parent that has nothing else to undo', async () => {
     const shop = new Shop();
     const ticket = workflow('ticket', (flow) => shop.book(flow, 'ticket'));
     const order = workflow('order', async (flow) => {
@@ -102,8 +102,8 @@ describe('a completed child with compensations', () => {
     });
     const { statusAfter, format } = await startOrder(order, ticket);
 
-    expect(await statusAfter(seconds(5))).toBe('failed');
-    expect(await format()).toBe(7);
+    expect(await statusAfter(seconds(5))).toBe('stuck');
+    expect(await format()).toBe(9);
   });
 });
 
@@ -152,7 +152,8 @@ describe('a stopped child', () => {
     const rental = workflow('rental', (flow) => flow.signal('returned').catch(() => flow.sleep('grace', hours(2))));
     const order = chargeThen(new Shop(), async (flow) => {
       const rent = flow.scope('rent', () => flow.child(rental, null, { id: 'R' }));
-      await flow.race({ rent, patience: flow.sleep('patience', minutes(1)) });
+      await flow.sleep('patience', minutes(1));
+      rent.cancel();
       await flow.signal('bought');
       await rent;
     });

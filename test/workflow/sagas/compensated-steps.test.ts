@@ -146,8 +146,9 @@ describe('lost answers', () => {
 
     const text =
       `Did step "charge" have its effect? Ask its provider about the idempotency key ${shop.keyOf('charge')}. ` +
-      'To try again with that key, run "pulsework workflows resume order A". ' +
-      'If it had none, run "pulsework workflows mark-failed order A 1".';
+      'Try again: run "pulsework workflows retry order A". The step then runs again with the same key. ' +
+      'It had no effect: run "pulsework workflows mark-failed order A 1". ' +
+      'The step then fails, and a rollback undoes the earlier steps.';
     expect(shop.callsOf('charge')).toBe(16);
     expect(await question()).toBe(`connection reset. ${text}`);
     expect(JSON.stringify(fleet.logs)).toContain(JSON.stringify(text));
@@ -215,6 +216,6 @@ describe('lost answers', () => {
 
     expect(await statusAfter()).toBe('stuck');
     expect(shop.callsOf('undo charge')).toBe(16);
-    expect(await question()).toContain(`Its compensation has the idempotency key ${shop.keyOf('undo charge')}`);
+    expect(await question()).toContain(`about the idempotency key ${shop.keyOf('undo charge')}`);
   });
 });

@@ -70,7 +70,7 @@ describe('a deploy that adds `compensate` to `flow.child`', () => {
     expect(shop.effects).toEqual(['charge', 'ticket', 'undo child', 'undo charge']);
   });
 
-  it('does not wait again for a child that the grace period has dropped', async () => {
+  it('still asks about a child that the grace period has dropped', async () => {
     const shop = new Shop();
     const ticket = workflow('ticket', async (flow, name) => {
       await shop.book(flow, `ticket ${String(name)}`);
@@ -90,6 +90,8 @@ describe('a deploy that adds `compensate` to `flow.child`', () => {
 
     await fleet.deploy(running(order(true), ticket));
     await handle().resume();
+    expect(await statusAfter(minutes(1))).toBe('stuck');
+    await fleet.workflows.markDone('order', 'A', 2);
 
     expect(await statusAfter(minutes(1))).toBe('cancelled');
     expect(shop.effects.slice(-2)).toEqual(['undo ann', 'undo charge']);

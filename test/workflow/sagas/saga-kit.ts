@@ -55,7 +55,7 @@ export class Shop {
 export function workflow(
   name: string,
   run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>,
-  options: Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'limits' | 'onStepExhausted'> = {},
+  options: Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'limits' | 'onStepExhausted' | 'outage'> = {},
 ) {
   return defineWorkflow({ name, version: 1, input: z.unknown(), run, ...options });
 }

@@ -87,7 +87,7 @@ describe.each(CASES)('a step that $name', ({ body, options, end }) => {
   it('lets the rollback continue after `markFailed`, but not after a resume', async () => {
     const { shop, fleet, handle, statusAfter, replay } = await startShipping(body, options);
     await statusAfter(minutes(15));
-    await handle().resume();
+    await expect(fleet.run(handle().resume())).rejects.toThrow('is still stuck');
     expect(await statusAfter(seconds(5))).toBe('stuck');
 
     await fleet.workflows.markFailed('order', 'A', { all: true });
@@ -109,9 +109,31 @@ it('a timeout keeps the rollback waiting at a remote step that has no answer', a
   expect(shop.effects).toEqual(['charge']);
 });
 
+it.each<{ name: string; body: Body; end: string }>([
+  { name: 'a step', body: ship, end: 'cancelled' },
+  { name: "a child's step", body: (flow) => flow.child('shipping', null), end: 'cancelled' },
+  {
+    end: 'failed',
+    name: 'a step whose last attempt returns `retry()` after its abort',
+    body: (flow) =>
+      flow.step('ship', (step) => hang(step).catch(() => retry('aborted')), { redelivery: { maxDeliveries: 1 } }),
+  },
+])('a cancellation keeps the rollback waiting at $name', async ({ body, end }) => {
+  const { shop, fleet, handle, statusAfter } = await startShipping(body);
+
+  await handle().cancel();
+
+  expect(await statusAfter(seconds(5))).toBe('stuck');
+  expect(shop.effects).not.toContain('undo charge');
+  await fleet.workflows.markFailed('order', 'A', 1);
+  expect(await statusAfter(seconds(5))).toBe(end);
+  expect(shop.effects).toContain('undo charge');
+});
+
 describe('a rollback does not wait', () => {
   it.each<{ name: string; body: Body }>([
     { name: 'a step that returns `poison()`', body: (flow) => flow.step('ship', () => poison('no such street')) },
+    { name: "an `'unnecessary'` step", body: (flow, shop) => ship(flow, shop, { compensate: 'unnecessary' }) },
     { name: "a step with `onExhausted: 'fail'`", body: (flow, shop) => ship(flow, shop, { onExhausted: 'fail' }) },
   ])('at $name', async ({ body }) => {
     const { shop, statusAfter, format } = await startShipping(body);
@@ -119,29 +141,6 @@ describe('a rollback does not wait', () => {
     expect(await statusAfter(minutes(15))).toBe('failed');
     expect(shop.effects).toContain('undo charge');
     expect(await format()).toBe(7);
-  });
-
-  it.each<{ name: string; body: Body }>([
-    { name: 'a step', body: ship },
-    { name: "a child's step", body: (flow) => flow.child('shipping', null) },
-  ])('at $name that a cancellation stops, because the order is undone in any case', async ({ body }) => {
-    const { shop, handle, statusAfter } = await startShipping(body);
-
-    await handle().cancel();
-
-    expect(await statusAfter(seconds(5))).toBe('cancelled');
-    expect(shop.effects).toContain('undo charge');
-  });
-
-  it('at a step whose last attempt returns `retry()` after a cancellation has aborted it', async () => {
-    const { shop, handle, statusAfter } = await startShipping((flow) =>
-      flow.step('ship', (step) => hang(step).catch(() => retry('aborted')), { redelivery: { maxDeliveries: 1 } }),
-    );
-
-    await handle().cancel();
-    await statusAfter(seconds(5));
-
-    expect(shop.effects).toEqual(['charge', 'undo charge']);
   });
 
   it('if it undoes only work that followed the failure', async () => {
@@ -328,7 +327,7 @@ describe('a retry that goes forward', () => {
     expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
   });
 
-  it('is neither advised nor accepted if a cancellation has begun the rollback', async () => {
+  it('needs `force` if a cancellation has begun the rollback', async () => {
     const { handle, statusAfter, question } = await startShipping(async (flow, each) => {
       await ship(flow, each).catch(() => undefined);
       await flow.signal('delivered');
@@ -337,7 +336,7 @@ describe('a retry that goes forward', () => {
     await handle().cancel();
     expect(await statusAfter(seconds(5))).toBe('stuck');
 
-    expect(await question()).not.toContain('workflows retry');
+    expect(await question()).toContain('"pulsework workflows retry --force order A"');
     await expect(handle().retry()).rejects.toThrow('was cancelled, and a retry would revive it');
   });
 

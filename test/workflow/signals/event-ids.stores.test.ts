@@ -27,7 +27,7 @@ for (const first of ['topic', 'client']) {
       outage.isDown = false;
       if (first === 'topic') events.resume();
       // The call and the workflow first wait in vain for the paused topic.
-      else await Promise.all([workflows.resume(pay, '1'), fleet.advanceBy(minutes(2))]);
+      else await Promise.all([workflows.unpause(pay, '1'), fleet.advanceBy(minutes(2))]);
       await fleet.advanceBy(seconds(1));
       expect(await workflows.list({ name: 'pay' })).toMatchObject([{ status: 'completed' }]);
       await outage.store.delete({ name: 'pay', id: '1' });

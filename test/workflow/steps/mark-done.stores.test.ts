@@ -28,19 +28,17 @@ onEveryStore('an order that races with resume and cancel is either marked or ref
   await eventually(() => countOf('stuck')).toBe(RACES);
   ledger.down.delete('refund');
   const markedIds: string[] = [];
+  const expectRefusal = (error: unknown) => expect(error).toMatchObject({ code: 'ILLEGAL_STATE' });
 
   for (const [race, id] of ids.entries()) {
     const mark = (by: typeof first) => () =>
-      by.markDone(order, id, 'charge').then(
-        () => void markedIds.push(id),
-        (error: unknown) => expect(error).toMatchObject({ code: 'ILLEGAL_STATE' }),
-      );
+      by.markDone(order, id, 'charge').then(() => void markedIds.push(id), expectRefusal);
     // Either side gets a head start of up to 20 turns of the event loop.
     const lead = ((race * 7) % 41) - 20;
     await Promise.all([
       afterTurns(lead, mark(first)),
       afterTurns(lead, mark(second)),
-      afterTurns(-lead, () => third.resume(order, id)),
+      afterTurns(-lead, () => third.resume(order, id).catch(expectRefusal)),
       afterTurns(race % 11, () => second.cancel(order, id)),
     ]);
   }

@@ -195,10 +195,10 @@ describe('during the call', () => {
     return { store, hooks };
   }
 
-  it('a resume arrives: the rollback continues at once, without the refund', async () => {
+  it('a resume arrives: it is refused, and the rollback continues at once, without the refund', async () => {
     const { store, hooks } = hookedStore();
     const { ledger, handle, markDone, statusSoon } = await withStuckOrder('plain', store);
-    hooks.after = () => handle.resume();
+    hooks.after = () => expect(handle.resume()).rejects.toThrow('is being changed by another process');
 
     await markDone('charge');
 

@@ -86,6 +86,7 @@ describe.each(Object.entries(KITS))('%s', (_, open) => {
           'slow',
           ({ signal }) =>
             new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('aborted')))),
+          { compensate: 'unnecessary' },
         ),
       );
       const { winner } = await flow.race({ slow, fast: flow.step('fast', () => 1) });

@@ -45,6 +45,7 @@ function childOf(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage =
       createdMs: child.createdMs,
       cancelledMs: zeroMs + cancelledMs,
       hasTimedOut: false,
+      hasIrreversibleWork: false,
       detachedCommands: new Set(isDetached ? [0] : []),
       leftMsByChild: new Map(leftMs === undefined ? [] : [[workflowKeyString(child), zeroMs + leftMs]]),
       parent: parent === undefined ? undefined : parentNamed(parent),

@@ -97,7 +97,7 @@ describe('checkSaga by itself', () => {
     );
   });
 
-  it('finds a last step that a cancellation leaves without its answer', async () => {
+  it('lists a step that does not say what a rollback does with it', async () => {
     const failure = await failureOf((provider) => ({
       definitions: [
         workflow('order', async (flow) => {
@@ -107,8 +107,7 @@ describe('checkSaga by itself', () => {
       ],
     }));
 
-    expect(failure).toContain('cancelled-and-answer-lost at ship of order A-1:\n  ship of order A-1 had its effect');
-    expect(failure).not.toContain('answer-lost-always at ship');
+    expect(failure).toMatch(/^checkSaga: these steps do not say what a rollback does with them: ship of order\. /);
   });
 
   it.each([
@@ -241,11 +240,12 @@ describe('a scenario that proves nothing', () => {
     const failure = await failureOf((provider) => ({
       definitions: [
         workflow('order', async (flow) => {
-          await flow.step('look', () => (isSoldOut ? poison('sold out') : (isSoldOut = true)));
+          await flow.step('look', () => (isSoldOut ? poison('sold out') : (isSoldOut = true)), {
+            compensate: 'unnecessary',
+          });
           await buy(flow, provider, 'seat');
         }),
       ],
-      nothingToUndo: ['look'],
     }));
 
     expect(failure).toContain('seat of order A-1 did not run this time');

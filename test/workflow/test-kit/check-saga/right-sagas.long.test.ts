@@ -165,13 +165,12 @@ it.each<{ name: string; saga: Saga; reaches: string }>([
     saga: (provider) => ({
       definitions: [
         workflow('order', async (flow) => {
-          await flow.step('quote', () => 40);
+          await flow.step('quote', () => 40, { compensate: 'unnecessary' });
           await buy(flow, provider, 'charge');
           if (!(await flow.signal('packed', { timeoutMs: days(2) }))) throw flow.failure('never packed');
         }),
       ],
       events: [START, { afterMs: minutes(5), workflow: 'order', id: 'A-1', signal: 'packed', payload: true }],
-      nothingToUndo: ['quote'],
       check: holdsAllOrNothing(provider, 'charge'),
     }),
   },
@@ -255,11 +254,13 @@ it('checkSaga says where it stops following a loop that catches every refusal', 
     scenarioOf(() => ({
       definitions: [
         workflow('order', async (flow) => {
-          const ask = () => flow.step('ask', () => true, { redelivery: { maxDeliveries: 1 } }).catch(() => false);
+          const ask = () =>
+            flow
+              .step('ask', () => true, { compensate: 'unnecessary', redelivery: { maxDeliveries: 1 } })
+              .catch(() => false);
           while (!flow.cancelled.aborted && !(await ask()));
         }),
       ],
-      nothingToUndo: ['ask'],
     })),
   );
 

@@ -88,7 +88,7 @@ export const lingeringRuns: Drill = {
   async run(site) {
     const section = site.section(HEADING);
     const terminate = section.block(0);
-    const resume = site.section('Resume a stuck workflow', 'repair-workflows').block(1);
+    const retry = site.section('Continue a stuck workflow', 'repair-workflows').block(1);
     const shop = await openShop(site);
     const repairBank = site.ledger.disturb('refund', 'fails', ['stuck']);
     const endHang = site.ledger.disturb('ship', 'hangs', ['A-1']);
@@ -122,7 +122,7 @@ export const lingeringRuns: Drill = {
       await site.run('pulsework workflows cancel checkout swallowed --force --yes');
     }
     await site.run('pulsework workflows unpause checkout paused');
-    await site.paste(resume, { names: { 'A-1': 'stuck' } });
+    await site.paste(retry, { names: { 'A-1': 'stuck' } });
     await expectAtEnd(site, 'checkout', {
       'A-1': SHIPPED,
       blocked: REFUNDED,

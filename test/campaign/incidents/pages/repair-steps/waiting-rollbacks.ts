@@ -14,7 +14,7 @@ import type { Drill } from '../../drill.js';
 import { countKeys, expectAtEnd } from '../../workflow-runs.js';
 
 const UNKNOWN_EFFECT = 'Decide about a step whose effect is unknown';
-const COMPLETED_CHILD = 'Settle a completed child';
+const COMPLETED_CHILD = 'Settle a child that left work';
 
 export const unknownShipments: Drill = {
   title:

@@ -16,12 +16,12 @@ import { countKeys, expectAtEnd, untilEnded } from '../../workflow-runs.js';
 
 export const stuckRuns: Drill = {
   title: 'stuck refunds and held steps finish once, although each command is pasted early and twice',
-  sections: ['Resume a stuck workflow'],
+  sections: ['Continue a stuck workflow'],
   service: CHECKOUT,
   async run(site) {
-    const section = site.section('Resume a stuck workflow');
-    const resume = section.block(1);
-    const resumeAll = section.block(2);
+    const section = site.section('Continue a stuck workflow');
+    const retry = section.block(1);
+    const retryAll = section.block(2);
     const shop = await openShop(site);
     const repairBank = site.ledger.disturb('refund', 'fails');
     const repairCourier = await failShipments(site, [
@@ -41,20 +41,20 @@ export const stuckRuns: Drill = {
     for (const id of stuck) assert(list!.output.includes(id), `the list lacks ${id}`);
 
     // The cause is not fixed yet.
-    await site.paste(resume, { names: { 'A-1': 'retrying' }, mayFail: true });
-    await site.paste(resumeAll, { mayFail: true });
+    await site.paste(retry, { names: { 'A-1': 'retrying' }, mayFail: true });
+    await site.paste(retryAll, { mayFail: true });
     await letOrdersPass(site, shop);
     await untilAll(site, stuck, 'stuck');
 
     await refundByHand(site, 'by-hand');
     repairBank();
     repairCourier();
-    await site.paste(resume);
+    await site.paste(retry);
     await untilEnded(site, 'checkout', 'A-1');
-    await site.paste(resume, { mayFail: true });
-    await site.paste(resumeAll);
+    await site.paste(retry, { mayFail: true });
+    await site.paste(retryAll);
     await untilEnded(site, 'checkout', 'failed');
-    await site.paste(resumeAll);
+    await site.paste(retryAll);
 
     await letOrdersPass(site, shop);
     await expectAtEnd(site, 'checkout', {
@@ -64,14 +64,14 @@ export const stuckRuns: Drill = {
       held: SHIPPED,
       'by-hand': [...PAID, 'manual-refund', 'refund', 'release'],
     });
-    section.requireWarning('A resume would refund it again', resume);
+    section.requireWarning('A retry would refund it again', retry);
     assert.deepEqual([countKeys(site, 'refund', 'A-1'), countKeys(site, 'ship', 'held')], [1, 1]);
 
-    const [refused] = await site.paste(resume, { names: { 'A-1': 'paused' }, mayFail: true });
-    assert.match(refused!.output, /a resume does not end a pause/);
+    const [refused] = await site.paste(retry, { names: { 'A-1': 'paused' }, mayFail: true });
+    assert.match(refused!.output, /Left out paused.*paused/);
     await site.expectEffects({ paused: PAID });
     await site.run('pulsework workflows unpause checkout paused');
-    await site.paste(resume, { names: { 'A-1': 'paused' } });
+    await site.paste(retry, { names: { 'A-1': 'paused' } });
     await expectAtEnd(site, 'checkout', { paused: REFUNDED });
   },
 };

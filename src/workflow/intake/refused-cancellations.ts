@@ -1,19 +1,19 @@
-// Refuses the first cancellation of a run that has timed out, until its rollback begins. Its code may be in a cleanup
-// whose wait precedes a refund, or may have caught the timeout in order to continue. Only the sender can know which.
+// Refuses a cancellation that comes too late. That is any cancellation past the point of no return, and the first one of
+// a run that has timed out, until its rollback begins. The code of such a run may be in a cleanup whose wait precedes a
+// refund, or may have caught the timeout in order to continue. Only the sender can know which.
 import { withSubcode } from '../../core/base/error-subcodes.js';
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { findVersion, isRunnable } from '../define/runnable-workflow.js';
-import { wrongStateError } from '../define/workflow-errors.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { cancellationTooLateError, wrongStateError } from '../define/workflow-errors.js';
 import { isIdFromWorkflow } from '../events/workflow-ids.js';
 import { decodeEvent } from '../records/inbox-item.js';
 import { hasReceivedCancellation } from '../records/received-cancellation.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
-type Dependencies = Pick<IntakeDependencies, 'records' | 'versions'>;
+type Dependencies = Pick<IntakeDependencies, 'records'>;
 
-export function cancellationAfterTimeoutError(key: WorkflowKey): Error {
+function cancellationAfterTimeoutError(key: WorkflowKey): Error {
   const error = wrongStateError(
     key,
     'was not cancelled, because it has timed out and its code may be cleaning up; cancel it with "force" to reject its waits, which can abort a refund',
@@ -30,26 +30,16 @@ export function isRefusableCancellation(event: WorkflowEvent): boolean {
 
 /**
  * An unreadable history must not keep anybody from cancelling the run.
- * @param record spares a read if the caller has it
+ * @returns the error for the sender, or undefined if the cancellation may be stored
  * @throws store errors
  */
-export async function hasOutlivedTimeout(
-  key: WorkflowKey,
-  record: WorkflowRecord | undefined,
-  deps: Dependencies,
-): Promise<boolean> {
-  if (record !== undefined && !mayHaveTimeout(record, deps)) return false;
-  const { runs } = deps.records;
+export async function findRefusal(key: WorkflowKey, { records: { runs } }: Dependencies): Promise<Error | undefined> {
   const excerpt = await runs.readCancellationInGroup(key).catch(ignoreDamagedOrUnreadable);
-  if (excerpt?.hasTimedOut !== true) return false;
+  if (excerpt?.hasIrreversibleWork === true) return cancellationTooLateError(key);
+  if (excerpt?.hasTimedOut !== true) return undefined;
   const run = await runs.readOutline(key).catch(ignoreDamagedOrUnreadable);
-  return run !== undefined && !hasCancellation(run) && runsCodeAfterTimeout(run);
-}
-
-/** A contract does not tell the timeout of its workflow. */
-function mayHaveTimeout({ name, version, timeoutMs }: WorkflowRecord, deps: Dependencies): boolean {
-  const workflow = findVersion(deps.versions(name), version);
-  return workflow === undefined || !isRunnable(workflow) || (timeoutMs ?? workflow.options.timeoutMs) !== undefined;
+  const isRefused = run !== undefined && !hasCancellation(run) && runsCodeAfterTimeout(run);
+  return isRefused ? cancellationAfterTimeoutError(key) : undefined;
 }
 
 /** A repeat changes nothing, so it needs no refusal. */
