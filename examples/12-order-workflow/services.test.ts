@@ -66,7 +66,7 @@ it("a cancelled order is refunded although the bank's answers were lost", async 
 
   losesAnswers = false;
   await test.cancel(FulfilOrder, 'A-1');
-  await test.workflows.resume(FulfilOrder, 'A-1');
+  await test.workflows.retry(FulfilOrder, 'A-1');
   await test.advanceBy(hours(1));
 
   expect(await order.describe()).toMatchObject({ status: 'cancelled' });

@@ -50,10 +50,10 @@ async function decisionOf(flow: ExtendedFlow, expense: Expense, office: Office, 
   flow.query('asked', () => asked);
   for (const who of PEOPLE) {
     asked = who;
-    await flow.step(`ask ${who}`, () => office.ask(who, expense));
+    await flow.step(`ask ${who}`, () => office.ask(who, expense), { compensate: 'unnecessary' });
     const decision = await flow.signal('decision', { payload: Decision, timeoutMs: remindAfterMs });
     if (decision !== undefined) return decision;
-    await flow.step(`remind ${who}`, () => office.remind(who, expense));
+    await flow.step(`remind ${who}`, () => office.remind(who, expense), { compensate: 'unnecessary' });
     const late = await flow.signal('decision', { payload: Decision, timeoutMs: remindAfterMs });
     if (late !== undefined) return late;
   }

@@ -31,7 +31,7 @@ export function monthClosing(books: Books) {
       // This step only reads, so its failure leaves nothing for an operator to check.
       const balance = await flow.step('add', () => books.add(month, account), {
         redelivery: { maxDeliveries: 3 },
-        onExhausted: 'fail',
+        compensate: 'unnecessary',
       });
       await flow.step('write', () => books.write(month, account, balance), {
         compensate: () => books.discard(month, account),

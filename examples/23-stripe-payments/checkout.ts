@@ -26,6 +26,6 @@ export class Checkout {
       // Short, so that the example ends quickly. Leave it out in a real service.
       redelivery: { maxDeliveries: 2, backoff: fixedBackoff(50) },
     });
-    await flow.step('ship', () => this.#warehouse.ship(id));
+    await flow.step('ship', () => this.#warehouse.ship(id), { compensate: 'impossible' });
   }
 }

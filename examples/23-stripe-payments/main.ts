@@ -49,14 +49,14 @@ model.nextCharges.push('processing');
 await place('A-4');
 await report('A-4', 'has a pending debit', 'stuck');
 model.settle('A-4', 'succeeded');
-await workflows.resume(Checkout, 'A-4');
-await report('A-4', 'is resumed after the debit has succeeded', 'completed');
+await workflows.retry(Checkout, 'A-4');
+await report('A-4', 'is retried after the debit has succeeded', 'completed');
 
 model.network = 'fails after a write';
 await place('A-5');
 await report('A-5', "loses Stripe's answer", 'stuck');
 model.network = 'up';
-await workflows.resume(Checkout, 'A-5');
-await report('A-5', 'is resumed and finds its payment', 'completed');
+await workflows.retry(Checkout, 'A-5');
+await report('A-5', 'is retried and finds its payment', 'completed');
 
 await runtime.drain();

@@ -31,6 +31,7 @@ function newScenario() {
       expect(ledger.cents).toBe(bank.cents);
       expect(bank.cents).toBe(isBooked ? PRICE : 0);
       expect(airline.passengers).toEqual(isBooked ? INPUT.passengers : []);
+      expect(airline.checkedIn.has('B-1')).toBe(isBooked);
     },
   };
 }
@@ -62,7 +63,7 @@ it('a message on the topic cancels the booking, and the ledger shows its refund'
   expect([...ledger.entries.values()]).toEqual([PRICE, -PRICE]);
 });
 
-it('the ledger receives a charge whose answers were lost, once an operator resumes the booking', async () => {
+it('the ledger receives a charge whose answers were lost, once an operator retries the booking', async () => {
   const bank = new FakeBank();
   const charge = bank.charge.bind(bank);
   bank.charge = (...args) => charge(...args).then(() => Promise.reject(new Error('connection reset')));
@@ -71,7 +72,7 @@ it('the ledger receives a charge whose answers were lost, once an operator resum
   expect(await kit.workflows.describe('booking', 'B-1')).toMatchObject({ status: 'stuck' });
 
   bank.charge = charge;
-  await kit.workflows.resume('booking', 'B-1');
+  await kit.workflows.retry('booking', 'B-1');
   await kit.advanceBy(hours(1));
 
   expect(bank.cents).toBe(PRICE);

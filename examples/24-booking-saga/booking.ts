@@ -1,6 +1,6 @@
-// A booking takes a payment, and issues a ticket for each passenger. The customer can cancel it until check-in opens.
-import { defineHandler, success, topic } from 'pulsework';
-import { cancelOn, defineWorkflow, stepResult, type RunningStep } from 'pulsework/workflow';
+// A booking takes a payment, and issues a ticket for each passenger. The customer can cancel it until its check-in.
+import { defineHandler, poison, success, topic } from 'pulsework';
+import { cancelOn, defineWorkflow, stepResult, type ExtendedStep, type RunningStep } from 'pulsework/workflow';
 import { z } from 'zod';
 import type { Airline, Bank } from './providers.js';
 
@@ -29,7 +29,7 @@ export function bookingWorkflows(bank: Bank, airline: Airline) {
     triggers: [cancelOn(cancellations, { id: ({ payload }) => payload.bookingId })],
     publishes: [ledgerEntries],
     async run(flow, { passengers, checkInAfterMs }) {
-      const cents = passengers.length * FARE_CENTS;
+      const cents = await flow.step('quote', () => passengers.length * FARE_CENTS, { compensate: 'unnecessary' });
 
       async function charge(step: RunningStep) {
         const paymentId = await bank.charge(cents, step.idempotencyKey);
@@ -41,6 +41,12 @@ export function bookingWorkflows(bank: Bank, airline: Airline) {
         return success(ledgerEntries.message({ id: refundId, cents: -cents }));
       }
 
+      async function checkIn(step: ExtendedStep) {
+        if (await airline.isCheckedIn(flow.id)) return undefined;
+        // A cancellation repeats the step to learn its result, and that attempt must not check anyone in.
+        return step.isRollbackPending ? poison('not checked in') : airline.checkIn(flow.id);
+      }
+
       await flow.step('charge', charge, { compensate: refund });
       // A completed child never runs its own compensations, so the parent says how to undo it.
       const seats = await flow.all(
@@ -49,6 +55,7 @@ export function bookingWorkflows(bank: Bank, airline: Airline) {
         ),
       );
       await flow.sleep('until check-in', checkInAfterMs);
+      await flow.step('check in', checkIn, { compensate: 'impossible' });
       return seats;
     },
   });

@@ -10,6 +10,8 @@ export interface Bank {
 export interface Airline {
   reserve(passenger: string, idempotencyKey: string): Promise<string>;
   release(seat: string, idempotencyKey: string): Promise<void>;
+  checkIn(bookingId: string): Promise<void>;
+  isCheckedIn(bookingId: string): Promise<boolean>;
 }
 
 export class FakeBank implements Bank {
@@ -42,6 +44,7 @@ export class FakeBank implements Bank {
 export class FakeAirline implements Airline {
   readonly #passengersBySeat = new Map<string, string>();
   readonly #seatsByKey = new Map<string, string>();
+  readonly checkedIn = new Set<string>();
 
   get passengers(): readonly string[] {
     return [...this.#passengersBySeat.values()].sort();
@@ -58,5 +61,13 @@ export class FakeAirline implements Airline {
 
   async release(seat: string): Promise<void> {
     this.#passengersBySeat.delete(seat);
+  }
+
+  async checkIn(bookingId: string): Promise<void> {
+    this.checkedIn.add(bookingId);
+  }
+
+  async isCheckedIn(bookingId: string): Promise<boolean> {
+    return this.checkedIn.has(bookingId);
   }
 }

@@ -23,7 +23,7 @@ const mistakes = tableRows(sectionOf('docs/reference/lint-rules.md', 'Catch comm
 function shippingWith(statement: string): string {
   const code = `let cents = 0; const labels = []; ${statement}; flow.log.info('state', { cents, labels });`;
   const shipping = DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!;
-  return `import { poison } from 'pulsework';\n${shipping.replace('await flow.sleep(', `${code} await flow.sleep(`)}`;
+  return shipping.replace('await flow.sleep(', `${code} await flow.sleep(`);
 }
 
 let problems: Problem[];

@@ -79,13 +79,15 @@ test("the tutorial project's tests fail on a mistake in its workflow", LONG, asy
   await expect(run(project, 'npm', 'test')).rejects.toThrow('pulsework(no-floating-operation)');
 });
 
-test("the tutorial project's tests fail if its step would keep a cancelled order's parcel", LONG, async () => {
+test("the tutorial project's tests fail if its step would keep a cancelled order's booking", LONG, async () => {
   const path = join(project, 'src/shipping.ts');
   const correct = DEFAULT_TEMPLATE.sourceFiles['src/shipping.ts']!;
   onTestFinished(() => writeFileSync(path, correct));
-  writeFileSync(path, correct.replace('compensate:', "onCancel: 'stop', compensate:"));
+  writeFileSync(path, correct.replace('compensate: (', "onCancel: 'stop', compensate: ("));
 
-  await expect(run(project, 'npm', 'run', 'deploy')).rejects.toThrow(/parcel is recalled.*1 !== 0/s);
+  await expect(run(project, 'npm', 'run', 'deploy')).rejects.toThrow(
+    /shipped once or undone.*book of shipping A-1 had its effect/s,
+  );
 });
 
 test("the tutorial project's strict tests fail on mistakes in an imported helper", LONG, async () => {

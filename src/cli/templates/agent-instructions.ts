@@ -23,8 +23,9 @@ A workflow's code is replayed from its history, and the replay skips finished st
 - Await each \`flow\` operation. Use \`flow.map\` or \`for...of\`, not \`forEach(async ...)\`.
 - Inside a step, call nothing on \`flow\` apart from \`flow.log\`.
 - A step can run more than once. Pass its \`idempotencyKey\` to the service that it calls.
-- A payment, or another effect that may need undoing, needs the \`idempotencyKey\` and
-  \`compensate\`. Copy the step \`ship\` in \`src/shipping.ts\`, and its test.
+- If any step may need undoing, give every step a \`compensate\`: a function for a payment,
+  \`'unnecessary'\` for a read or a mail, and \`'impossible'\` for a shipment.
+  Copy the steps in \`src/shipping.ts\`, and their test.
 - For a decline, return \`poison()\`. A thrown error says that the effect is unknown.
 - A \`catch\` block must rethrow every error that it does not expect, because
   cancellations and deadlines are errors too.
