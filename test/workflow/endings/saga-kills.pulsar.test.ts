@@ -1,32 +1,16 @@
 // A saga without safety options on three real workers, Pulsar and PostgreSQL. The provider's books show each effect.
-import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
-import { createServer, type IncomingMessage } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
-import pg from 'pg';
-import { Runtime, type PulseworkError } from 'pulsework';
-import { postgresWorkflowStore } from 'pulsework/postgres';
-import { wire } from 'pulsework/wire';
-import { WorkflowClient, workflowContract } from 'pulsework/workflow';
-import { expect, onTestFinished } from 'vitest';
-import { z } from 'zod';
-import { bundledProgram } from '../../support/process/bundled-program.js';
+import type { PulseworkError } from 'pulsework';
+import { expect } from 'vitest';
 import { postgresUrlForTest } from '../../support/servers/postgres/postgres-for-test.js';
 import { test } from '../../support/servers/real-pulsar/integration-test.js';
 import { gate } from '../../support/workflow/fleet-tools.js';
+import { connectOperator, idsOf, order, serveProvider, startWorker, type Place } from './saga-processes.js';
 
-const order = workflowContract({ name: 'order', version: 1, input: z.null() });
-const idsOf = (prefix: string, length: number) => Array.from({ length }, (_, index) => `${prefix}-${index}`);
 /** Their charges succeed, but get no answer until the provider recovers. */
 const SLOW_ORDERS = idsOf('slow', 6);
 /** Their charges have no effect until the provider recovers. */
 const REJECTED_ORDERS = idsOf('rejected', 20);
-
-type Place = Readonly<
-  Record<'PULSAR_URL' | 'POSTGRES_URL' | 'SCHEMA' | 'PULSEWORK_NAMESPACE' | 'PROVIDER_URL', string>
->;
 
 /** Deduplicates by key, so an action appears twice only if it arrived with two keys. */
 async function startProvider() {
@@ -35,9 +19,7 @@ async function startProvider() {
   const recovery = gate();
   let hasRecovered = false;
 
-  async function serve(request: IncomingMessage): Promise<number> {
-    const body = await json(request);
-    const { action, orderId, key, pid } = body as { action: string; orderId: string; key: string; pid: number };
+  const url = await serveProvider(async ({ action, orderId, key, pid }) => {
     const isTroubled = action === 'charge' && !hasRecovered;
     if (isTroubled && REJECTED_ORDERS.includes(orderId)) return 503;
     effects.set(key, { action, orderId });
@@ -46,18 +28,9 @@ async function startProvider() {
       await recovery.opened;
     }
     return 200;
-  }
-
-  const server = createServer((request, response) => {
-    serve(request).then(
-      (status) => response.writeHead(status).end(),
-      () => response.destroy(),
-    );
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url,
     waitingPids,
     actionsOf: (id: string) =>
       [...effects.values()].filter(({ orderId }) => orderId === id).map(({ action }) => action),
@@ -66,26 +39,6 @@ async function startProvider() {
       recovery.open();
     },
   };
-}
-
-async function startWorker(place: Place): Promise<ChildProcess> {
-  const program = await bundledProgram('test/support/process/saga-worker.ts');
-  const env = { ...place, PULSEWORK_LOG_LEVEL: 'silent' };
-  const worker = spawn(process.execPath, program, { env, stdio: ['ignore', 'pipe', 'inherit'] });
-  onTestFinished(() => void worker.kill('SIGKILL'));
-  const [line] = (await Promise.race([once(worker.stdout, 'data'), once(worker, 'exit')])) as unknown[];
-  expect(String(line)).toBe('started\n');
-  return worker;
-}
-
-/** Each operator has connections of its own, so only the database orders their commands. */
-async function connectOperator(place: Place): Promise<WorkflowClient> {
-  const pool = new pg.Pool({ connectionString: place.POSTGRES_URL });
-  const transport = wire({ serviceUrl: place.PULSAR_URL });
-  const runtime = await Runtime.start({ transport, namespace: place.PULSEWORK_NAMESPACE, handlers: [] });
-  onTestFinished(() => runtime.drain().then(() => pool.end()));
-  const store = postgresWorkflowStore({ pool, schema: place.SCHEMA });
-  return WorkflowClient.connect({ runtime, store, contracts: [order] });
 }
 
 async function isAccepted(command: Promise<unknown>): Promise<boolean> {
@@ -112,7 +65,8 @@ test('through kill -9 and a race of mark-failed against resume, each order ships
     PROVIDER_URL: provider.url,
   };
   await pulsar.admin.createNamespace(place.PULSEWORK_NAMESPACE);
-  const workers = await Promise.all([startWorker(place), startWorker(place), startWorker(place)]);
+  const start = () => startWorker('saga-worker.ts', place);
+  const workers = await Promise.all([start(), start(), start()]);
   const ann = await connectOperator(place);
   const bob = await connectOperator(place);
   const idsWithStatus = async (status: 'stuck' | 'running') => (await ann.list({ status })).map(({ id }) => id);
@@ -123,7 +77,7 @@ test('through kill -9 and a race of mark-failed against resume, each order ships
   });
   async function killAndReplace(index: number): Promise<void> {
     workers[index]!.kill('SIGKILL');
-    workers[index] = await startWorker(place);
+    workers[index] = await start();
   }
 
   // The slow orders are cancelled in mid-charge, and a worker that waits for such a charge is killed.
@@ -142,17 +96,16 @@ test('through kill -9 and a race of mark-failed against resume, each order ships
   const resume = (id: string) => isAccepted(bob.resume(order, id));
   const [markedFirst, resumedFirst, ...raced] = REJECTED_ORDERS as [string, string, ...string[]];
   expect(await markFailed(markedFirst)).toBe(true);
-  await resume(markedFirst);
+  expect(await resume(markedFirst)).toBe(false);
   expect(await resume(resumedFirst)).toBe(true);
   await expect.poll(() => provider.actionsOf(resumedFirst)).toContain('charge');
   expect(await markFailed(resumedFirst)).toBe(false);
   const marked = new Set([markedFirst]);
   const races = raced.map(async (id, index) => {
-    // A resume only leaves a request for a worker. With a head start, that worker and the mark compete for the run.
     const resuming = resume(id);
     if (index % 2 === 0) await resuming;
     const [isMarked, isResumed] = await Promise.all([markFailed(id), resuming]);
-    expect(isMarked || isResumed).toBe(true);
+    expect(isMarked).toBe(!isResumed);
     if (isMarked) marked.add(id);
   });
   await Promise.all([...races, Promise.any(races).then(() => killAndReplace(0))]);
