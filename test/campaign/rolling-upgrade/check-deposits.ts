@@ -10,6 +10,7 @@ export interface Deposit {
   /** The idempotency key of each charge that has no refund. */
   readonly keptKeys: readonly string[];
   readonly hasReceipt: boolean;
+  /** A request has timed out after the cancellation, and was sent again. */
   readonly hasAskedAgain: boolean;
   /** A worker has recorded a receipt as the failure of an attempt. */
   readonly hasMisreadReceipt: boolean;
@@ -22,13 +23,14 @@ export async function readDeposits(pool: pg.Pool, { name }: Place, orders: reado
   for (const order of orders) {
     const run = await store.read({ name: 'deposit', id: String(order) });
     const journal = run?.journal ?? [];
+    const afterCancellation = journal.slice(journal.findIndex(({ kind }) => kind === 'cancelled'));
     const kept = `SELECT key FROM ${name}_deposits WHERE id = $1 AND NOT is_refunded`;
     deposits.push({
       order,
       status: run?.record.status,
       keptKeys: (await pool.query<{ key: string }>(kept, [order])).rows.map(({ key }) => key),
       hasReceipt: entriesOfKind(journal, 'receipt').length > 0,
-      hasAskedAgain: entriesOfKind(journal, 'asks-again').length > 0,
+      hasAskedAgain: afterCancellation.some(({ kind }) => kind === 'attempt-failed'),
       hasMisreadReceipt: JSON.stringify(journal).includes('the handler has begun'),
     });
   }
