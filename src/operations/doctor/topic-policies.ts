@@ -4,6 +4,7 @@ import { withoutPartition } from '../../core/message/topic-name.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
 import { isAdminAccessDenied, undefinedIfAbsent, undefinedIfAbsentOrDenied } from '../admin-answers.js';
+import { PartitionStatsReader } from '../partition-stats.js';
 import { namespaceOf } from './topic-uses.js';
 
 export const BACKLOG_QUOTA_TYPES = ['message_age', 'destination_storage'] as const;
@@ -75,14 +76,20 @@ export interface BacklogUsage {
   readonly oldestBacklogMessageAgeSeconds?: number;
 }
 
+interface SubscriptionsOfPartition {
+  readonly subscriptions?: Readonly<Record<string, SubscriptionStats>>;
+}
+
 interface InternalStats {
   readonly state?: string;
-  readonly partitions?: Readonly<Record<string, InternalStats>>;
 }
 
 export class PolicyReader {
   readonly #inspector: ClusterInspector;
   readonly #responseByPath: Map<string, Promise<unknown>> = new Map();
+  readonly #partitions: PartitionStatsReader = new PartitionStatsReader((topic, resource) =>
+    this.#get(`${toTopicUrlPath(topic)}/${resource}`).catch(undefinedIfAbsent),
+  );
 
   constructor(inspector: ClusterInspector) {
     this.#inspector = inspector;
@@ -138,19 +145,15 @@ export class PolicyReader {
 
   /** Whether the topic or one of its partitions is terminated. Undefined if the admin API does not tell. */
   async isTerminated(topic: string): Promise<boolean | undefined> {
-    const stats = (await this.#getStats(topic, 'internalStats').catch(undefinedIfAbsentOrDenied)) as
-      | InternalStats
-      | undefined;
-    return stats && [stats, ...Object.values(stats.partitions ?? {})].some(({ state }) => state === 'Terminated');
+    const partitions = await this.#partitions
+      .read<InternalStats>(topic, 'internalStats')
+      .catch(undefinedIfAbsentOrDenied);
+    return partitions?.length ? partitions.some(({ state }) => state === 'Terminated') : undefined;
   }
 
   /** One element per partition. Empty if the admin API does not tell. */
   async fetchBacklogUsage(topic: string): Promise<readonly BacklogUsage[]> {
-    const stats = (await this.#getStats(topic, 'stats').catch(undefinedIfAbsentOrDenied)) as
-      | (BacklogUsage & { readonly partitions?: Readonly<Record<string, BacklogUsage>> })
-      | undefined;
-    if (stats === undefined) return [];
-    return stats.partitions === undefined ? [stats] : Object.values(stats.partitions);
+    return (await this.#partitions.read<BacklogUsage>(topic, 'stats').catch(undefinedIfAbsentOrDenied)) ?? [];
   }
 
   /** The entries in a subscription's backlog. 0 if the topic is missing. */
@@ -160,10 +163,13 @@ export class PolicyReader {
 
   /** Undefined if the topic or the subscription is missing. */
   async fetchSubscriptionStats(topic: string, subscription: string): Promise<SubscriptionStats | undefined> {
-    const stats = (await this.#getStats(topic, 'stats').catch(undefinedIfAbsent)) as
-      | { readonly subscriptions?: Record<string, SubscriptionStats> }
-      | undefined;
-    return stats?.subscriptions?.[subscription];
+    const partitions = await this.#partitions.read<SubscriptionsOfPartition>(topic, 'stats');
+    const found = partitions.flatMap(({ subscriptions }) => subscriptions?.[subscription] ?? []);
+    if (found.length === 0) return undefined;
+    return {
+      msgBacklog: found.reduce((total, { msgBacklog }) => total + msgBacklog, 0),
+      replicated: found.every(({ replicated }) => replicated === true),
+    };
   }
 
   /** The clusters that a namespace is replicated between, including this one. */
@@ -190,13 +196,6 @@ export class PolicyReader {
       createsTopics: settings['allowAutoTopicCreation'] !== 'false',
       createsSubscriptions: settings['allowAutoSubscriptionCreation'] !== 'false',
     };
-  }
-
-  async #getStats(topic: string, resource: string): Promise<unknown> {
-    const path = toTopicUrlPath(topic);
-    return (
-      (await this.#get(`${path}/${resource}`).catch(undefinedIfAbsent)) ?? this.#get(`${path}/partitioned-${resource}`)
-    );
   }
 
   #get(path: string): Promise<unknown> {

@@ -9,6 +9,7 @@ import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
 import type { StartPlan } from '../../runtime/plan/start-checks.js';
 import { classifyNonPersistentTopics } from '../../runtime/state/non-persistent-messages.js';
 import type { SubscriptionRunner } from '../../runtime/subscription-runner.js';
+import { isAdminAccessDenied } from '../admin-answers.js';
 import { findQueues } from '../dead-letters/queues.js';
 import { TopicDirectory } from '../dead-letters/topic-directory.js';
 import type { PartitionStats, TopicStatsReader, SubscriptionStats } from './topic-stats.js';
@@ -98,7 +99,10 @@ export class BrokerStatsPoll {
     const retries = retry && (await this.#readStatsOfAllTopics(retry.spec, read));
     const former = await mapAndAwaitAll(this.#formerRetryTopicsByHandler?.get(plan.name) ?? [], (topic) =>
       // The role may have lost its grant on a topic that the config no longer names.
-      read(topic).catch(() => []),
+      read(topic).catch((error: unknown) => {
+        if (isAdminAccessDenied(toError(error).cause)) return [];
+        throw error;
+      }),
     );
     const retryParts = [...(retries ?? []).map(({ partitionStats }) => partitionStats), ...former];
     const own = sources.flatMap(({ partitionStats }) => subscriptionsOf(partitionStats, name));

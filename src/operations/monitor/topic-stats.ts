@@ -5,6 +5,7 @@ import { isScalableTopic, partitionName, withDomain } from '../../core/message/t
 import type { Transport } from '../../ports/transport.js';
 import type { ClusterInspector } from '../../transports/wire/cluster/cluster-inspector.js';
 import { HttpStatusError, toTopicUrlPath } from '../../transports/wire/network/broker-http.js';
+import { PartitionStatsReader } from '../partition-stats.js';
 import type { StatsAvailability } from './types.js';
 import { lacksRegistration, type ScalableStats } from '../../transports/wire/cluster/scalable-stats.js';
 import { SHARED_CONSUMER_GROUP_MEMBER_NAME } from '../../transports/wire/protocol/scalable-commands.js';
@@ -37,7 +38,7 @@ export interface SubscriptionStats {
   }[];
 }
 
-/** Returns one element per partition, one for a non-partitioned topic, and none for a topic that does not exist. */
+/** See `PartitionStatsReader.read`. */
 export type TopicStatsReader = (topic: string) => Promise<readonly PartitionStats[]>;
 
 /** A subset of `EmbeddedBroker`, which operations must not load. */
@@ -77,7 +78,6 @@ export function createStatsReader(
 }
 
 function createAdminApiStatsReader(inspector: ClusterInspector, signal: AbortSignal): TopicStatsReader {
-  const partitioned = new Set<string>();
   const limit = new Semaphore(MAX_CONCURRENT_REQUESTS);
   const get = (topic: string, resource: string): Promise<unknown> =>
     limit
@@ -88,24 +88,18 @@ function createAdminApiStatsReader(inspector: ClusterInspector, signal: AbortSig
         const remedy =
           status === 401 || status === 403
             ? `allow the role to read the statistics of ${topic}`
-            : 'check the broker and PULSAR_ADMIN_URL ("adminUrl")';
+            : `the statistics of ${topic} are unknown; check the broker and PULSAR_ADMIN_URL ("adminUrl")`;
         const { name, message } = toError(error);
         throw new Error(`${name === 'AbortError' ? 'the admin API did not answer' : message}; ${remedy}`, {
           cause: error,
         });
       });
+  const partitions = new PartitionStatsReader(get);
   return async (topic) => {
     if ((await limit.run(() => inspector.segmentsOf(topic))) !== undefined) {
       return [scalableToPartitionStats((await get(withDomain('topic', topic), 'stats')) as ScalableStats)];
     }
-    if (isScalableTopic(topic)) return [];
-    const single = partitioned.has(topic) ? undefined : await get(topic, 'stats');
-    if (single !== undefined) return [single as PartitionStats];
-    // The broker's own totals merge consumers by position, so use the figures of each partition.
-    const all = (await get(topic, 'partitioned-stats')) as { partitions: Record<string, PartitionStats> } | undefined;
-    if (all === undefined) partitioned.delete(topic);
-    else partitioned.add(topic);
-    return Object.values(all?.partitions ?? {});
+    return isScalableTopic(topic) ? [] : partitions.read<PartitionStats>(topic, 'stats');
   };
 }
 

@@ -228,7 +228,7 @@ class Provisioner {
     let problem = 'the broker does not replicate it';
     try {
       const wasReplicated = await isReplicated();
-      // Sent in any case, because the statistics of a partitioned topic can hide a partition that is not replicated.
+      // Sent in any case, because the statistics say nothing about a partition that lacks the subscription.
       await this.#sendAdminWrite(`${resource}/replicatedSubscriptionStatus`, { method: 'POST', json: 'true' });
       if (wasReplicated) return { status: 'exists' };
       if (await isReplicated()) return { status: 'created', detail: `replication of "${name}"` };
