@@ -271,6 +271,8 @@ export class TopicConsumer implements ExtendedChannel, PermitChannel, RegistrarO
   }
 
   redeliverAll(): void {
+    // A standby holds nothing. If its request crossed a takeover, Pulsar 4.0.7 would send the backlog up to three times.
+    if (this.#registrar.current?.isActive === false) return;
     this.rewind();
     this.#registrar.current?.expectDelivery();
   }
