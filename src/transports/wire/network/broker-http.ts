@@ -67,6 +67,8 @@ async function sendHttpRequest(
 ): Promise<IncomingMessage> {
   const { authMethodName, authData = [] } = await fetchCredentials(options.authentication, signal);
   const headers: Record<string, string> = {};
+  // A broker with `strictAuthMethod` rejects a request that does not name its method.
+  if (authMethodName !== undefined) headers['x-pulsar-auth-method-name'] = authMethodName;
   if (authMethodName === 'token') headers['authorization'] = `Bearer ${Buffer.from(authData).toString()}`;
   if (authMethodName === 'basic') headers['authorization'] = `Basic ${Buffer.from(authData).toString('base64')}`;
   if (write !== undefined) headers['content-type'] = 'application/json';
