@@ -299,6 +299,11 @@ test('the PostgreSQL outbox fails to open on a connection pool with the "binary"
   await expect(postgresOutbox({ pool, schema: postgres.schema }).open()).rejects.toThrow('"binary" pool option');
 });
 
+test('a PostgreSQL store fails to open on a connection pool that leaves every value as text', async ({ postgres }) => {
+  const pool = postgres.newPool({ types: { getTypeParser: () => String } });
+  await expect(postgresOutbox({ pool, schema: postgres.schema }).open()).rejects.toThrow('"types" option');
+});
+
 test('a custom bytea parser does not change payloads', async ({ postgres }) => {
   const types = new pg.TypeOverrides();
   types.setTypeParser(pg.types.builtins.BYTEA, String);
