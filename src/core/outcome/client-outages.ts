@@ -39,6 +39,8 @@ const PATTERNS_BY_CLIENT: Readonly<Record<string, readonly Pattern[]>> = {
     { 'cause.code': /^(08|57P0[123])/, 'cause.severity': /^FATAL$/ },
     // A transaction that runs for too long has the same code.
     { code: /^P2028$/, message: /Unable to start a transaction in the given time/ },
+    // Prisma 8 reports a client that was closed on purpose with the same code.
+    { code: /^DRIVER\.NOT_CONNECTED$/, message: /no longer usable/ },
   ],
   Sequelize: [{ name: /^SequelizeConnectionAcquireTimeoutError$/ }],
   Knex: [{ message: /^Knex: Timeout acquiring a connection/ }],

@@ -42,6 +42,13 @@ describe('ServiceOutage', () => {
     expect(await errorOf(fetch(service.url, request))).not.toBeInstanceOf(ServiceOutage);
   });
 
+  it("matches Prisma 8's lost connection, but not its closed client", () => {
+    const notConnected = (message: string) => Object.assign(new Error(message), { code: 'DRIVER.NOT_CONNECTED' });
+
+    expect(notConnected('Postgres connection is no longer usable.')).toBeInstanceOf(ServiceOutage);
+    expect(notConnected('Postgres client is closed')).not.toBeInstanceOf(ServiceOutage);
+  });
+
   it.each([400, 429, 500, 502, 503, 504])('matches the status %i only if it is 503', async (status) => {
     await using service = await HttpService.start();
     service.behaviour = status;

@@ -4,7 +4,7 @@ import { defineContract, postgres15, postgresDriver } from '@prisma/orm-postgres
 import postgres from '@prisma/orm-postgres/runtime';
 import postgresServerless from '@prisma/orm-postgres/serverless';
 import pg from 'pg';
-import { topic } from 'pulsework';
+import { ServiceOutage, topic } from 'pulsework';
 import { fromPrisma, postgresOutbox } from 'pulsework/postgres';
 import { z } from 'zod';
 
@@ -55,4 +55,18 @@ test('the client and a serverless connection are rejected, because they are no t
 
   assert.throws(() => fromPrisma(db), /needs a transaction.*db\.transaction/);
   assert.throws(() => fromPrisma(connection), /needs a transaction/);
+});
+
+test('ServiceOutage matches a connection that is lost between two statements', async () => {
+  const losing = db.transaction(async (tx) => {
+    const query = () =>
+      tx.query(tx.raw.sql`SELECT pg_backend_pid()::text AS pid`.returnsRow({ pid: 'pg/text@1' }).build());
+    const [row] = await query();
+    await pool.query('SELECT pg_terminate_backend($1, 10000)', [row!.pid]);
+    // Only a later statement is certain to find the connection closed.
+    await Promise.allSettled([query()]);
+    await query();
+  });
+
+  await assert.rejects(losing, ServiceOutage);
 });
