@@ -66,6 +66,11 @@ export abstract class ExtendedSubscription extends MultiTopicSubscription<Extend
     return new Map(await Promise.all(extents));
   }
 
+  /** False while a pattern matches no topic. */
+  hasTopics(): boolean {
+    return this.channels.size > 0;
+  }
+
   /** Whether all topics are terminated and fully acknowledged, so that no more messages will arrive. */
   hasReachedEnd(): boolean {
     return this.channels.size > 0 && this.allChannels().every((channel) => channel.hasReachedEnd);
