@@ -17,6 +17,7 @@ import { systemClock } from '../../../system/system-clock.js';
 import type { Authentication } from '../authentication/authentication.js';
 import { resolveKeyRing } from '../encryption/key-ring.js';
 import { MessageCrypto } from '../encryption/message-crypto.js';
+import { decompressionLimitFor } from './decompression-limit.js';
 import { parsePulsarOrHttpUrl, type ServiceUrl } from './service-url.js';
 import { resolveTls, type ResolvedTls, type TlsOptions } from './tls-options.js';
 import { createRateLimitedLogger } from './wire-log.js';
@@ -53,7 +54,10 @@ export interface WireOptions {
    * @default 64 MiB, as in the Java client
    */
   readonly maxPendingBytes?: number | undefined;
-  /** The largest size of an entry after decompression. A larger entry counts as unreadable. @default 64 MiB */
+  /**
+   * The largest size of an entry after decompression. A larger entry counts as unreadable.
+   * @default 1/48 of the heap limit, but at least 5 MiB and at most 64 MiB
+   */
   readonly maxDecompressedBytes?: number | undefined;
   /**
    * The cluster's HTTP address, such as `http://host:8080`. A consumer that receives nothing despite a backlog reads the
@@ -102,7 +106,7 @@ const WIRE_OPTION_RULES = {
   reconnectMinMs: option.durationMs({ minMs: 1, default: 100 }),
   reconnectMaxMs: option.checkedSeparately({ default: minutes(1) }),
   maxPendingBytes: option.positiveInteger({ default: 64 * 1024 * 1024 }),
-  maxDecompressedBytes: option.positiveInteger({ default: 64 * 1024 * 1024 }),
+  maxDecompressedBytes: option.positiveInteger(),
   adminUrl: option.custom((check, _, value) => checkAdminUrl(value, check)),
   listenerName: option.nonEmptyString(),
   experimentalOrderedNegativeAck: option.boolean({ default: false }),
@@ -122,6 +126,7 @@ export interface ResolvedWireOptions extends Omit<
   /** For every connection that uses TLS. With a plain service URL, those are the requests to `adminUrl`. */
   readonly tls: ResolvedTls | undefined;
   readonly encryption: MessageCrypto;
+  readonly maxDecompressedBytes: number;
   /** Suppresses repeated lines, see `LimitedLogger`. */
   readonly logger: LimitedLogger | undefined;
   readonly clock: Clock;
@@ -158,6 +163,7 @@ export function resolveWireOptions(options: WireOptions): ResolvedWireOptions {
     serviceUrl: serviceUrl as ServiceUrl,
     tls,
     encryption,
+    maxDecompressedBytes: settings.maxDecompressedBytes ?? decompressionLimitFor(systemEnvironment.heapLimitBytes()),
     reconnectMaxMs: Math.max(settings.reconnectMaxMs, settings.reconnectMinMs),
     logger: logger && createRateLimitedLogger(logger, clock),
     clock,
