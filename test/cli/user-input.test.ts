@@ -113,6 +113,7 @@ describe('a .env file', () => {
     ['a shell command', 'set +a secret'],
     ['a comment with a semicolon', '; B=secret'],
     ['a comment with slashes', '//B=secret'],
+    ['a variable of Pulsework in such a comment', '// PULSAR_URL=secret'],
     ['a PowerShell assignment', '$env:B="secret"'],
     ["another tool's name", 'Logging:Level=secret'],
     ['a name with an accent', 'CAFÉ = secret'],
@@ -125,6 +126,19 @@ describe('a .env file', () => {
     expect(settings).toEqual({ A: '1', C: '3' });
     expect(warnings).toEqual([expect.stringContaining('.env, line 2: ignored; expected NAME=value')]);
     expect(warnings.join()).not.toContain('secret');
+  });
+
+  it.each([
+    ['cmd', 'set PULSEWORK_NAMESPACE=secret', 'PULSEWORK_NAMESPACE'],
+    ['PowerShell', '$env:PULSAR_URL="secret"', 'PULSAR_URL'],
+    ['a page with a zero-width space', '\u200bDATABASE_URL=secret', 'DATABASE_URL'],
+    ['a page with a soft hyphen', 'PULSE\u00adWORK_NAMESPACE=secret', 'PULSEWORK_NAMESPACE'],
+    ['a Dockerfile', 'ENV PULSAR_TOKEN secret', 'PULSAR_TOKEN'],
+  ])('is rejected, without the value, if a line from %s names a variable of Pulsework', async (_, line, name) => {
+    const failure = await readEnvFile(saved('.env', `A=1\n${line}\n`), failOnWarning).catch(String);
+
+    expect(failure).toContain(`.env, line 2 names ${name}, but cannot be read`);
+    expect(failure).not.toContain('secret');
   });
 
   it.each<[string, Buffer[]]>([
