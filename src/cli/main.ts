@@ -16,7 +16,7 @@ export function createProgram(cli: Cli, commands: readonly AddCommand[]): Comman
     .showHelpAfterError('Add --help for options and examples.')
     .configureOutput({
       writeOut: (text) => cli.out.printMultiline(text.trimEnd()),
-      writeErr: (text) => cli.out.printToStderr(text.trimEnd()),
+      writeErr: (text) => cli.out.printMultilineToStderr(text.trimEnd()),
     })
     .addHelpText('after', `\nExamples:\n  pulsework init my-worker\n  pulsework publish --help\n\n${EXIT_CODES_HELP}`);
   for (const add of commands) add(program, cli);
@@ -38,7 +38,7 @@ export async function main(
   } catch (thrown) {
     if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;
     const { message, stack = message } = toError(thrown);
-    cli.out.printToStderr(`error: ${host.env['PULSEWORK_LOG_LEVEL'] === 'debug' ? stack : message}`);
+    cli.out.printMultilineToStderr(`error: ${host.env['PULSEWORK_LOG_LEVEL'] === 'debug' ? stack : message}`);
     return exitCodeOf(thrown);
   } finally {
     await cli.close();

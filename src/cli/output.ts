@@ -49,9 +49,14 @@ export class Output {
     }
   }
 
-  /** Prints a hint, warning or error on standard error. */
+  /** Prints one line with a hint or a warning on standard error. Line breaks in `text` are escaped. */
   printToStderr(text: string): void {
-    for (const line of linesOf(text)) this.#write(this.#host.stderr, this.#maskAndEscape(line));
+    this.#write(this.#host.stderr, this.#maskAndEscape(text));
+  }
+
+  /** Prints an error that can have several lines, such as a list of problems. Each id in it must be quoted as JSON. */
+  printMultilineToStderr(text: string): void {
+    for (const line of linesOf(text)) this.printToStderr(line);
   }
 
   /** Updates the status line if standard error is a terminal. The next output erases it. */

@@ -75,7 +75,7 @@ async function replay(cli: Cli, flags: Flags): Promise<void> {
       report(cli, preview, `Would ${action}.`, target);
       return;
     }
-    await cli.confirm([...preview.notes, ...summarizeWorkflows(preview), `This will ${action}. Continue?`].join('\n'));
+    await cli.confirm(`This will ${action}. Continue?`, [...preview.notes, ...summarizeWorkflows(preview)]);
   }
   if (again === true) out.printToStderr(`Running: ${formatReplayCommand(options)}${target}`);
   await prepareToRunHandlers(cli);

@@ -81,7 +81,7 @@ class Run {
     });
     const write = (line: string): void => {
       appendFileSync(join(this.#folder, 'workers.log'), `${line}\n`);
-      const partition = /pulsar-admin topics unload ([\w:/-]+)/.exec(line)?.[1];
+      const partition = /unload ([\w:/-]+) with \W+pulsar-admin/.exec(line)?.[1];
       if (partition !== undefined) this.#unloadAdvised.add(partition);
     };
     const transport = wire({ serviceUrl: this.#cluster.serviceUrl, repeatTransactionOutcomes });

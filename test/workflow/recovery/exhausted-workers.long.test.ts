@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { runProgram } from '../../support/process/run-node.js';
 
-const LOOP = { workflow: 'job', id: 'order 0', command: "pulsework workflows pause job 'order 0'" };
+const LOOP = { workflow: 'job', id: 'order 0' };
 
 async function runWorker(scenario: string) {
   const env = { NODE_OPTIONS: '--max-old-space-size=96' };

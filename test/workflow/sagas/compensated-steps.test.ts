@@ -141,7 +141,7 @@ describe('lost answers', () => {
     return { shop, ...started };
   }
 
-  it('hold the run after about an hour, with the question in its error and its log', async () => {
+  it('hold the run after about an hour, with the question in its error and the key in its log', async () => {
     const { shop, fleet, question, format } = await heldOrder();
 
     const text =
@@ -151,7 +151,7 @@ describe('lost answers', () => {
       'The step then fails, and a rollback undoes the earlier steps.';
     expect(shop.callsOf('charge')).toBe(16);
     expect(await question()).toBe(`connection reset. ${text}`);
-    expect(JSON.stringify(fleet.logs)).toContain(JSON.stringify(text));
+    expect(JSON.stringify(fleet.logs)).toContain(`"idempotencyKey":"${shop.keyOf('charge')}"`);
     expect(await format()).toBe(7);
   });
 

@@ -33,7 +33,7 @@ export function classicTopicProblem(topic: string): ExplainedProblem {
   const classic = withDomain('persistent', topic);
   return {
     problem: `${topic} does not exist, and cannot be created because the classic topic ${classic} does`,
-    remedy: `use that name, or run: pulsar-admin scalable-topics migrate --force ${classic.split('://')[1]}`,
+    remedy: `use that name, or migrate ${classic} with "pulsar-admin scalable-topics migrate --force"`,
   };
 }
 

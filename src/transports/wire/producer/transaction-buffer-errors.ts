@@ -16,7 +16,7 @@ export function transactionBufferError(cause: Error, topic: string, id: Transact
     return new TransportError('TRANSACTION_ENDED', cause.message, { retriable: false });
   }
   if (ended === undefined && !cause.message.includes(SNAPSHOT_FAILED_TEXT)) return undefined;
-  const advice = `upgrade the broker, or run "pulsar-admin topics unload ${topic}"`;
+  const advice = `upgrade the broker, or unload ${topic} with "pulsar-admin topics unload"`;
   const text = `${cause.message}; the topic's transaction buffer is stuck, a bug in Pulsar 4.0.7; ${advice}`;
   return new TransportError('BROKER_ERROR', text, { retriable: true });
 }

@@ -104,7 +104,7 @@ export class DispatchWatchdog {
     }
 
     if (wait.redeliveryRequestCount >= REDELIVERY_REQUESTS_BEFORE_STALL && !isStandby()) {
-      const text = `the broker delivers nothing from ${topic} although messages are waiting; run: pulsar-admin topics unload ${topic}`;
+      const text = `the broker delivers nothing from ${topic} although messages are waiting; unload ${topic} with "pulsar-admin topics unload"`;
       this.#stall.set(new Error(text));
     }
     wait.redeliveryRequestCount += 1;

@@ -80,7 +80,9 @@ it('a consumer reports a stall if a redelivery request goes unanswered, and clea
 
   await subscription.redeliver([message!.id]);
   await pass(15);
-  expect([...stalls].map(({ error }) => error.message)).toEqual([expect.stringContaining(`topics unload ${TOPIC}`)]);
+  expect([...stalls].map(({ error }) => error.message)).toEqual([
+    expect.stringContaining(`unload ${TOPIC} with "pulsar-admin topics unload"`),
+  ]);
   deliver(0, section('a'), { consumerEpoch: restarts() });
 
   expect([await receiveTexts(subscription, 1), stalls.size]).toEqual([['a'], 0]);

@@ -76,8 +76,8 @@ it("a transactional message is not resent after a lost connection, and its trans
 });
 
 it.each([
-  ['Transaction Buffer take first snapshot failed', PERSISTENCE_ERROR, 'BROKER_ERROR', `topics unload ${TOPIC}`],
-  ['Transaction [(1,3)] has been ended', NOT_ALLOWED, 'BROKER_ERROR', `topics unload ${TOPIC}`],
+  ['Transaction Buffer take first snapshot failed', PERSISTENCE_ERROR, 'BROKER_ERROR', `unload ${TOPIC} with`],
+  ['Transaction [(1,3)] has been ended', NOT_ALLOWED, 'BROKER_ERROR', `unload ${TOPIC} with`],
   ['Transaction [(0,7)] has been ended', NOT_ALLOWED, 'TRANSACTION_ENDED', 'has been ended'],
   ['not enough bookies', PERSISTENCE_ERROR, 'CONNECTION_LOST', 'not enough bookies'],
 ])(
