@@ -1,4 +1,5 @@
 // Reads the JSON that an operator gives to a workflow, as an input or as the payload of a signal.
+import { fieldPath } from '../../core/base/field-path.js';
 import { parseIsoTime } from '../../schemas/iso-time.js';
 import { RawJsonNumber, identifiesDouble } from '../../schemas/lossless-json-codec.js';
 import { isLiteralOrInstance, mapValues } from '../../schemas/record-values.js';
@@ -9,21 +10,21 @@ import { parseJsonInput } from '../json-input.js';
  * @throws an error with the position or the path of the problem.
  */
 export function parseExactJson(json: string): unknown {
-  return toExactValue(parseJsonInput(json), []);
+  return toExactValue(parseJsonInput(json), '');
 }
 
-function toExactValue(value: unknown, path: readonly (string | number)[]): unknown {
+function toExactValue(value: unknown, path: string): unknown {
   const reject = (problem: string): never => {
-    throw new TypeError(`${path.join('.') || 'it'} ${problem}`);
+    throw new TypeError(`${path || 'it'} ${problem}`);
   };
   if (typeof value === 'bigint') return isExactAsNumber(value) ? Number(value) : value;
   if (value instanceof RawJsonNumber) {
     return toExactNumber(value.text) ?? reject('would be rounded; write it as a string');
   }
-  if (Array.isArray(value)) return value.map((item, index) => toExactValue(item, [...path, index]));
+  if (Array.isArray(value)) return value.map((item, index) => toExactValue(item, fieldPath(path, String(index))));
   if (!isLiteralOrInstance(value)) return value;
   if (value['$pulsework'] !== 'Date' || typeof value['value'] !== 'string') {
-    return mapValues(value, (field, name) => toExactValue(field, [...path, name]));
+    return mapValues(value, (field, name) => toExactValue(field, fieldPath(path, name)));
   }
   const epochMs = parseIsoTime(value['value']);
   return Number.isNaN(epochMs) ? reject('is not a valid date in ISO 8601 form') : { ...value, value: epochMs };

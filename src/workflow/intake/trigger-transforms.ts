@@ -9,11 +9,7 @@ import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { TriggerById } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
 import { isChangedBySecondParse, parseOnce, withMissingFields } from '../values/parsed-values.js';
-import {
-  describeSecondTransform,
-  findRepeatedTransforms,
-  findTransformedFields,
-} from '../values/transformed-fields.js';
+import { describeSecondTransform, findRepeatedTransform, findTransformedFields } from '../values/transformed-fields.js';
 import { valueAt } from '../values/value-paths.js';
 
 interface TriggerPayload {
@@ -42,7 +38,7 @@ export async function withoutRepeatedTransform(
   const stored = valueAt(event, [field]);
   if (!('parsed' in (await parseOnce(schema, stored)))) return event;
   const earlier = findTransformedFields(await payload.readUnparsed(), payload.output);
-  const [path] = await findRepeatedTransforms(schema, stored, earlier);
+  const path = await findRepeatedTransform(schema, stored, earlier);
   if (path === undefined) return event;
   const subject = map === undefined ? 'the payload' : `the value from the "${field}" function of a trigger`;
   const remedy = "keep the transform in only one of the schemas of the trigger's topic and of the workflow";

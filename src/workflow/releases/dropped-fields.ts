@@ -19,8 +19,8 @@ export async function findDroppedField(schema: StandardSchemaV1, run: Run): Prom
   if (received === undefined) return undefined;
   const current = await parseLeniently(schema, sent);
   if (current === undefined) return undefined;
-  const neverReceived = findStrippedFields(schema, sent, received);
-  return findStrippedFields(schema, sent, current).find((path) => !neverReceived.includes(path));
+  const neverReceived = new Set(findStrippedFields(schema, sent, received));
+  return findStrippedFields(schema, sent, current).find((path) => !neverReceived.has(path));
 }
 
 /** Returns undefined if the code has yet to receive its input, or the journal does not say in which form it did. */

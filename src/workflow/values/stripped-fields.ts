@@ -1,5 +1,6 @@
 // Finds and restores the fields that a schema has removed from a value.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
+import { fieldPath } from '../../core/base/field-path.js';
 import { isObjectLiteral } from '../../core/base/is-object-literal.js';
 import { fieldsOfSchema, type FieldTree } from './schema-shape.js';
 
@@ -19,22 +20,38 @@ export function findStrippedFields(
   original: unknown,
   parsed: unknown,
 ): readonly string[] {
-  return schema === undefined ? [] : [...new Set(strippedPaths(original, parsed, fieldsOfSchema(schema).fields))];
+  if (schema === undefined) return [];
+  const paths = new Set<string>();
+  addStrippedPaths(paths, '', { original, parsed, declared: fieldsOfSchema(schema).fields });
+  return [...paths];
 }
 
-function strippedPaths(original: unknown, parsed: unknown, declared: FieldTree): readonly string[] {
+interface Part {
+  readonly original: unknown;
+  readonly parsed: unknown;
+  readonly declared: FieldTree;
+}
+
+function addStrippedPaths(paths: Set<string>, path: string, { original, parsed, declared }: Part): void {
   if (Array.isArray(original)) {
-    return original.flatMap((item, at) =>
-      strippedPaths(item, Array.isArray(parsed) ? parsed[at] : undefined, declared),
-    );
+    for (const [at, item] of original.entries()) {
+      addStrippedPaths(paths, path, {
+        original: item,
+        parsed: Array.isArray(parsed) ? parsed[at] : undefined,
+        declared,
+      });
+    }
+    return;
   }
-  if (!hasFields(original) || (!hasFields(parsed) && Object.keys(declared).length === 0)) return [];
+  if (!hasFields(original) || (!hasFields(parsed) && Object.keys(declared).length === 0)) return;
   const kept = hasFields(parsed) ? parsed : {};
-  return Object.entries(original).flatMap(([name, part]) =>
-    Object.hasOwn(kept, name) || Object.hasOwn(declared, name)
-      ? strippedPaths(part, kept[name], declared[name] ?? {}).map((path) => `${name}.${path}`)
-      : name,
-  );
+  for (const [name, part] of Object.entries(original)) {
+    if (!Object.hasOwn(kept, name) && !Object.hasOwn(declared, name)) paths.add(fieldPath(path, name));
+    else if (typeof part === 'object') {
+      const inner = { original: part, parsed: kept[name], declared: declared[name] ?? {} };
+      addStrippedPaths(paths, fieldPath(path, name), inner);
+    }
+  }
 }
 
 /** False for the stored forms of built-in types and class instances. */

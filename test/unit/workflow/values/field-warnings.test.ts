@@ -28,12 +28,12 @@ it.each<[string, z.ZodType, unknown, string[]]>([
   expect(findStrippedFields(schema, sent, schema.parse(sent))).toEqual(fields);
 });
 
-it('a transformed field is found with its path, unlike an unchanged or removed one', () => {
+it('a transformed field is found with both values, unlike an unchanged or removed one', () => {
   const before = { lines: [{ cents: 1, sku: 'a' }], note: 'x', range: { from: 1 } };
 
   expect(findTransformedFields(before, { lines: [{ cents: 100, sku: 'a' }], range: 5 })).toEqual([
-    { path: ['lines', '0', 'cents'], before: 1, after: 100 },
-    { path: ['range'], before: { from: 1 }, after: 5 },
+    { before: 1, after: 100 },
+    { before: { from: 1 }, after: 5 },
   ]);
 });
 

@@ -9,9 +9,7 @@ it('a list that a schema has made from an object stays as it is', () => {
 });
 
 it('a string that a schema has turned into an object is one transformed field', () => {
-  expect(findTransformedFields({ at: 'ab' }, { at: { day: 1 } })).toEqual([
-    { path: ['at'], before: 'ab', after: { day: 1 } },
-  ]);
+  expect(findTransformedFields({ at: 'ab' }, { at: { day: 1 } })).toEqual([{ before: 'ab', after: { day: 1 } }]);
 });
 
 it('a field named __proto__ is stored as a field, and does not change the prototype', () => {
