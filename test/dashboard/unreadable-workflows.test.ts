@@ -57,7 +57,8 @@ test.for(['once', 'reused'])(
     expect(await call('workflows?id=w-1')).toMatchObject({ rows: [{ id: 'w-1' }] });
     expect(await call(`workflows/show?name=${name}&id=w-1`)).toMatchObject({ status: 'completed', detail: reason });
     expect(await call('workflows/delete', { name, id: 'w-1', status: 'completed' })).toEqual({ action: 'deleted' });
-    expect(await store.list({ limit: 9 })).toMatchObject([tombstoneOf(name)]);
+    const left = (await store.list({ limit: 9 })).filter((record) => !record.name.startsWith('pulsework/namespaces/'));
+    expect(left).toMatchObject([tombstoneOf(name)]);
   },
 );
 

@@ -8,10 +8,11 @@ import { sleep } from '../../core/base/waits.js';
 import type { DashboardOptions } from '../../dashboard/dashboard-options.js';
 import { planApplication } from '../../operations/application-plan.js';
 import type { PulseworkConfig } from '../../operations/config.js';
+import { ToolWorkflowClient } from '../../operations/tool-workflow-client.js';
 import { Runtime } from '../../runtime/runtime.js';
 import { limitHeapGrowth } from '../../system/heap-growth.js';
 import { systemClock } from '../../system/system-clock.js';
-import { WorkflowClient } from '../../workflow/client/workflow-client.js';
+import { ForeignWorkflowsError } from '../../workflow/base/namespace-check.js';
 import { parsePort } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { jsonLogger, readableLogger } from '../logs.js';
@@ -79,10 +80,10 @@ async function connectWorkflows(cli: Cli, runtime: Runtime, { workflows, logger 
   }
   for (let failures = 0; !cli.interruptSignal.aborted; failures++) {
     try {
-      await WorkflowClient.connect({ runtime, store, contracts });
+      await ToolWorkflowClient.connect({ runtime, store, contracts });
       return;
     } catch (error) {
-      if (error instanceof ConfigurationError) throw error;
+      if (error instanceof ConfigurationError || error instanceof ForeignWorkflowsError) throw error;
       logger?.warn('cannot open the workflow store; retrying', { error: toError(error).message });
       await sleep(systemClock, exponentialDelayMs(failures, seconds(1), seconds(30)), cli.interruptSignal);
     }

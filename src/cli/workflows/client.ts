@@ -1,14 +1,16 @@
 // Opens a workflow client from the config, for the duration of one command.
 import { seconds } from '../../core/base/options.js';
+import { ToolWorkflowClient } from '../../operations/tool-workflow-client.js';
 import { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import type { Logger } from '../../ports/logger.js';
 import type { Transport } from '../../ports/transport.js';
+import type { WorkflowStore } from '../../ports/workflow-store.js';
 import { Runtime } from '../../runtime/runtime.js';
 import { embedded } from '../../embedded.js';
 import {
-  WorkflowClient,
   registeredClientsOf,
   type RuntimeClientRegistration,
+  type WorkflowClient,
 } from '../../workflow/client/workflow-client.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
@@ -43,22 +45,26 @@ export async function openStoreOnlyWorkflowOperations(cli: Cli): Promise<Workflo
   return new WorkflowOperations((await connect(cli, embedded)).runtime, (await cli.loadWorkflowsConfig()).redact);
 }
 
+/** @throws CliError if the store is in the memory of a worker */
+export function requireDurableStore({ name }: WorkflowStore): void {
+  if (name !== 'memory') return;
+  throw new CliError(
+    'the workflow store is in memory, so this command cannot reach it; use sqliteWorkflowStore() or postgresWorkflowStore()',
+    EXIT.usage,
+  );
+}
+
 async function connect(
   cli: Cli,
   createTransport: () => Transport | Promise<Transport>,
 ): Promise<{ runtime: Runtime; client: WorkflowClient }> {
   const { store, definitions } = await cli.loadWorkflowsConfig();
-  if (store.name === 'memory') {
-    throw new CliError(
-      'the workflow store is in memory, so this command cannot reach it; use sqliteWorkflowStore() or postgresWorkflowStore()',
-      EXIT.usage,
-    );
-  }
+  requireDurableStore(store);
   const { namespace, topics, workflowCodec } = await cli.config();
   const warn = (message: string): void => cli.out.printToStderr(`warning: ${message}`);
   const logger: Logger = { debug: () => undefined, info: () => undefined, warn, error: warn };
   const transport = await createTransport();
   const runtime = await Runtime.start({ transport, handlers: [], logger, namespace, topics, workflowCodec });
   cli.addCleanup(() => runtime.drain({ deadlineMs: seconds(5) }));
-  return { runtime, client: await WorkflowClient.connect({ runtime, store, contracts: definitions }) };
+  return { runtime, client: await ToolWorkflowClient.connect({ runtime, store, contracts: definitions }) };
 }

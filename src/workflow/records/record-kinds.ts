@@ -85,6 +85,8 @@ export const RECORD_KINDS = {
   purgedStarts: { prefix: 'pulsework/purged/', form: 'value', cleanup: 'with-type' },
   /** The patches, limits and schemas that the live workers have. */
   releases: { prefix: 'pulsework/presence/', form: 'value', cleanup: 'with-type' },
+  /** The namespaces whose workers and clients may use the workflow type. */
+  namespaces: { prefix: 'pulsework/namespaces/', form: 'value', cleanup: 'with-type' },
   /** The random part of the seeds that derive from a tick or a message. */
   seedSecret: { prefix: 'pulsework/seeds/', form: 'value', cleanup: 'with-type' },
   /** The forks of a workflow and the cancellations that came after its failure, by its id. */

@@ -12,6 +12,7 @@ const LISTS = {
   releases: { id: 'presence', reading: 'reading the live releases', updating: 'updating the live releases' },
   triggerLags: { id: 'holds', reading: 'reading timeout holds', updating: 'sharing timeout holds' },
   purgedStarts: { id: 'topics', reading: 'reading purged starts', updating: 'noting purged starts' },
+  namespaces: { id: 'namespaces', reading: 'reading the namespaces of a type', updating: 'claiming a workflow type' },
 } as const;
 
 export type SharedListKind = keyof typeof LISTS;
@@ -30,6 +31,13 @@ export class SharedList<Entry> {
   async read(): Promise<readonly Entry[]> {
     const record = await this.#calls.read(LISTS[this.#kind].reading, ({ plain }) => plain.get(this.#key));
     return (record?.input ?? []) as readonly Entry[];
+  }
+
+  /** Has no effect if the list exists. */
+  create(entries: readonly Entry[]): Promise<void> {
+    return this.#calls.write(LISTS[this.#kind].updating, ({ plain, now }) =>
+      createRecordIfAbsent(plain, this.#key, entries, now()),
+    );
   }
 
   /** @returns the new entries, or undefined if another worker is writing */

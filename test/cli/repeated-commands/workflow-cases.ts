@@ -210,6 +210,11 @@ export const WORKFLOW_CASES: readonly RepeatCase[] = [
       order(shop, 'tips', 'running').then(() => ({ args: 'order A-1 --yes', finish: expectGone(shop) })),
     effects: ['charge'],
   },
+  {
+    command: 'workflows claim',
+    prepare: (shop) => order(shop, 'plain', 'completed').then(() => ({ args: 'order' })),
+    effects: SHIPPED,
+  },
   schedule('set', ' --every 400d --input "plain"', expectSchedules([{ everyMs: days(400) }])),
   schedule('pause', '', expectSchedules([{ paused: true }])),
   schedule('resume', '', expectSchedules([{ paused: false }])),

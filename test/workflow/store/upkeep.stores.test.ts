@@ -54,7 +54,9 @@ async function openStore(fleet: VirtualFleet): Promise<WorkflowStore> {
 }
 
 async function namesIn(store: WorkflowStore): Promise<string[]> {
-  return (await store.list({ limit: 5_000 })).map(({ name }) => name).sort();
+  const names = (await store.list({ limit: 5_000 })).map(({ name }) => name);
+  // A store in memory records no namespace.
+  return names.filter((name) => !name.startsWith('pulsework/namespaces/')).sort();
 }
 
 inVirtualTime('a worker purges all expired workflows of its own types at once, and no others', async (fleet) => {

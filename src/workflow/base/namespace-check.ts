@@ -1,0 +1,74 @@
+// Keeps a process from using the workflow types of another environment that shares its store.
+import { PulseworkError } from '../../core/base/errors.js';
+import type { Logger } from '../../ports/logger.js';
+import { eventTopicName } from '../events/event-message.js';
+import type { WorkflowRecords } from '../records/workflow-records.js';
+
+/**
+ * - `worker`: claims the types that are evidently its own, and warns about the other unclaimed ones.
+ * - `client`: claims them too, because it may store a type's first run. Its database role may be read-only.
+ * - `tool`: claims nothing, because an operator may have chosen any namespace.
+ */
+export type StoreUser = 'worker' | 'client' | 'tool';
+
+export interface NamespaceCheck {
+  readonly records: WorkflowRecords;
+  readonly user: StoreUser;
+  readonly fullName: (topic: string) => string;
+  readonly logger: Logger;
+}
+
+const UNCLAIMED_WARNING =
+  'the store does not say which namespace these workflow types belong to, so another environment that shares it can run them; run "pulsework workflows claim" in the environment that owns them';
+
+/** Unlike an outage of the store, this does not end by itself. */
+export class ForeignWorkflowsError extends PulseworkError {
+  constructor(problems: readonly string[]) {
+    const remedy =
+      'give each environment its own database or "schema"; to move a type here or share it on purpose, use "pulsework workflows claim"';
+    super('START_FAILED', `${problems.join('; ')}; ${remedy}`);
+  }
+}
+
+/** Names the environment of a workflow type: its namespace, or its event topic if the `topics` option renames that. */
+export function namespaceOfType(workflow: string, fullName: (topic: string) => string): string {
+  const shortName = eventTopicName(workflow);
+  const topic = fullName(shortName);
+  const [, namespace = '', localName] = /^persistent:\/\/([^/]+\/[^/]+)\/(.*)$/.exec(topic) ?? [];
+  return localName === shortName ? namespace : topic;
+}
+
+/** @throws PulseworkError START_FAILED if a type belongs to another namespace, or the store's error */
+export async function checkNamespaces(workflows: readonly string[], check: NamespaceCheck): Promise<void> {
+  const { records, user, fullName, logger } = check;
+  const types = workflows.map((name) => ({ name, own: namespaceOfType(name, fullName) }));
+  const stored = await Promise.all(
+    types.map(async (type) => ({ ...type, owners: await records.namespacesOf(type.name).read() })),
+  );
+  // A process that is refused must not keep the right one from claiming its other types.
+  rejectForeignTypes(stored);
+  if (user === 'tool') return;
+  const claims = stored
+    .filter(({ owners }) => owners.length === 0)
+    .map(async (type) => {
+      const claiming = records.namespacesOf(type.name).claimOnEvidence(type.own);
+      return { ...type, owners: await (user === 'client' ? claiming.catch(() => []) : claiming) };
+    });
+  const claimed = await Promise.all(claims);
+  rejectForeignTypes(claimed);
+  const unclaimed = claimed.filter(({ owners }) => owners.length === 0).map(({ name }) => name);
+  if (user === 'worker' && unclaimed.length > 0) logger.warn(UNCLAIMED_WARNING, { workflows: unclaimed });
+}
+
+interface TypeOwners {
+  readonly name: string;
+  readonly own: string;
+  readonly owners: readonly string[];
+}
+
+function rejectForeignTypes(types: readonly TypeOwners[]): void {
+  const problems = types
+    .filter(({ own, owners }) => owners.length > 0 && !owners.includes(own))
+    .map(({ name, own, owners }) => `the store's "${name}" workflows belong to ${owners.join(' and ')}, not to ${own}`);
+  if (problems.length > 0) throw new ForeignWorkflowsError(problems);
+}
