@@ -162,8 +162,9 @@ export class PostgresServer {
   }
 }
 
-/** Returns the folder of the newest `initdb` and `pg_ctl`, or an empty string if they are only on PATH. */
+/** Returns POSTGRES_BIN or the folder of the newest `initdb` and `pg_ctl`, or an empty string if they are only on PATH. */
 function binaries(): string | undefined {
+  if (process.env['POSTGRES_BIN']) return process.env['POSTGRES_BIN'];
   const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).sort((a, b) => Number(b) - Number(a)) : [];
   const found = versions.map((version) => join(DEBIAN, version, 'bin')).find((bin) => existsSync(join(bin, 'initdb')));
   if (found !== undefined) return found;
