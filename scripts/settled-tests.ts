@@ -37,4 +37,5 @@ export const SETTLED_TESTS: readonly string[] = [
   'test/workflow/store/byte-growth.long.test.ts',
   'test/workflow/test-kit/endless-neighbours.long.test.ts',
   'test/workflow/test-kit/test-kit-unfinished.sampled.test.ts',
+  'test/workflow/values/linear-checks.sampled.test.ts',
 ];

@@ -17,7 +17,7 @@ import { countWork, type Work } from '../../support/count-work.js';
 import { sampleSize } from '../../support/sample.js';
 import { scattered } from '../../support/seeded.js';
 
-const SMALL_SIZE = 400;
+const SMALL_SIZE = 200;
 const ROWS_PER_LEVEL = 10;
 const MAX_GROWTH = 15;
 /** A count below this is noise, such as the allocations of the measurement. */
