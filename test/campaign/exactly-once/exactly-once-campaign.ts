@@ -9,7 +9,7 @@ import { runExactlyOnce, type ExactlyOncePlan, type ExactlyOnceTotals } from './
 
 const OPTIONS: readonly ExactlyOncePlan['options'][] = [
   { type: 'shared', concurrency: 16 },
-  { type: 'key-shared', ordering: 'key', concurrency: 16 },
+  { type: 'key-shared', ordering: 'none', concurrency: 16 },
   { type: 'failover', concurrency: 16 },
 ];
 

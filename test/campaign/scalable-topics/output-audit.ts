@@ -18,6 +18,8 @@ export interface AuditOptions {
   readonly input: ScalableTopic;
   readonly output: ScalableTopic;
   readonly folder: string;
+  /** False for transactional workers, which cannot have key order. */
+  readonly isOrdered: boolean;
 }
 
 export interface Verdict {
@@ -60,19 +62,22 @@ export class OutputAudit {
 
   /** Waits until all results have arrived, or until nothing makes progress. */
   async verdict(sent: number): Promise<Verdict> {
-    const { java, output, folder } = this.#options;
+    const { java, output, folder, isOrdered } = this.#options;
     await java.request('scan', { topic: output.name, subscription: SCAN_SUBSCRIPTION });
     const stored = await this.#awaitResults(sent);
     const streamed = this.#streamed;
     writeFileSync(join(folder, 'received.json'), JSON.stringify({ streamed, stored }));
     const arrived = countDistinct(stored);
+    const reordered = [
+      ...orderViolations(stored).map((violation) => `in the segments, ${violation}`),
+      ...orderViolations(streamed).map((violation) => `at the stream consumer, ${violation}`),
+    ];
     return {
       duplicates: stored.length - new Set(stored.map(({ originId }) => originId)).size,
       foundOnlyByScan: Math.max(0, arrived - countDistinct(streamed)),
       violations: [
         ...(arrived === sent ? [] : [`${arrived} of ${sent} messages arrived: ${await this.#diagnose()}`]),
-        ...orderViolations(stored).map((violation) => `in the segments, ${violation}`),
-        ...orderViolations(streamed).map((violation) => `at the stream consumer, ${violation}`),
+        ...(isOrdered ? reordered : []),
       ],
     };
   }

@@ -65,7 +65,7 @@ export async function runSplitsAndMerges(options: RunOptions): Promise<RunResult
   try {
     // The first workers have no admin URL, so the later ones find a consumer group in the way of their registration.
     workers.start(settings);
-    const audit = await OutputAudit.start({ java, input, output, folder });
+    const audit = await OutputAudit.start({ java, input, output, folder, isOrdered: !isTransactional });
     const progress = { sent: 0, sendIntervalMs: isTransactional ? TRANSACTIONAL_SEND_INTERVAL_MS : SEND_INTERVAL_MS };
     const sending = Promise.all(KEYS.map((key) => sendUntil(stop.signal, java, { topic: input.name, key }, progress)));
     sending.catch(() => undefined);

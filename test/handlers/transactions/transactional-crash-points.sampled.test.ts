@@ -81,7 +81,7 @@ const sorted = ({ results, journal, ...rest }: typeof WHOLE): typeof WHOLE => ({
 const SHAPES: readonly { readonly title: string; readonly shape: Shape; readonly options: HandlerOptions }[] = [
   { title: 'single messages on Shared', shape: 'single', options: { type: 'shared' } },
   { title: 'single messages on Exclusive', shape: 'single', options: { type: 'exclusive' } },
-  { title: 'single messages of one key in order', shape: 'single', options: { type: 'key-shared', ordering: 'key' } },
+  { title: 'single messages in order', shape: 'single', options: { type: 'failover', ordering: 'partition' } },
   { title: 'a producer batch on Shared', shape: 'batch', options: { type: 'shared' } },
   { title: 'a producer batch on Failover', shape: 'batch', options: { type: 'failover', ordering: 'partition' } },
 ];

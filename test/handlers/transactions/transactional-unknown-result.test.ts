@@ -1,4 +1,4 @@
-// The result of a commit is unknown, and the input is not redelivered in time. Only the broker can say whether its key may continue.
+// The result of a commit is unknown, and the input is not redelivered in time. Only the broker can say whether its partition may continue.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { sleep } from '../../../src/core/base/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
@@ -48,12 +48,12 @@ async function handle({ key, payload }: Delivery) {
 }
 
 describe.each([
-  ['key-shared', 'single messages'],
-  ['key-shared', 'a producer batch'],
+  ['exclusive', 'single messages'],
+  ['failover', 'a producer batch'],
   ['failover', 'single messages'],
 ] as const)('on %s, with %s', (type, input) => {
   async function start(result: 'commit' | 'abort'): Promise<void> {
-    const options = { type, ordering: 'key', transactional: true, concurrency: 2 } as const;
+    const options = { type, ordering: 'partition', transactional: true, concurrency: 2 } as const;
     const handler = defineHandler({ name: 'h', source: 'in', subscription: 's', ...options, handle });
     await world.start({ handlers: [handler], transport: transportThatHides(result) });
     if (input === 'a producer batch') await world.publishBatch('in', [1, 2], { key: 'k' });
@@ -68,7 +68,7 @@ describe.each([
   it.for([
     ['abort', [1, 1, 2]],
     ['commit', [1, 2]],
-  ] as const)('a key stays in order after a hidden %s while other keys fill the slots', async ([result, expected]) => {
+  ] as const)('a partition stays in order after a hidden %s', async ([result, expected]) => {
     await start(result);
     for (const key of ['a', 'b']) await world.publish('in', 0, { key });
 
@@ -76,7 +76,7 @@ describe.each([
     expect(calls).toEqual(expected);
   });
 
-  it('a key waits until the broker can say that its input is committed', async () => {
+  it('a partition waits until the broker can say that its input is committed', async () => {
     await start('commit');
     await world.clock.advanceBy(seconds(5));
     isCoordinatorDown = true;

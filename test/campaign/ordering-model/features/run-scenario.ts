@@ -4,7 +4,6 @@ import { sleep } from '../../../../src/core/base/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../../src/embedded.js';
 import { jsonCodec, memoryIdempotencyStore, minutes } from '../../../../src/index.js';
 import { FakeClock } from '../../../../src/testing.js';
-import { MovedKeys } from './moved-keys.js';
 import { INPUTS, PRODUCER_BATCH_SIZE, Scenario } from './scenario.js';
 import { Worker, type Surroundings } from './worker.js';
 
@@ -42,7 +41,6 @@ async function runScenario(scenario: Scenario): Promise<string[]> {
     broker,
     keys: memoryIdempotencyStore(),
     handled: [],
-    movedKeys: new MovedKeys(),
     violations: [],
     counts: new Map(),
     note: (event) => void story.push(`${clock.now() - startMs} ${event}`),
@@ -72,12 +70,10 @@ async function runScenario(scenario: Scenario): Promise<string[]> {
 
   const { violations, handled } = world;
   if (!isComplete() || letters.some((n) => goodInputs.includes(n))) violations.push(`incomplete: ${outputs.join()}`);
-  const excusedKeys = scenario.mode.type === 'key-shared' ? world.movedKeys.duringAnAbort : [];
-  const isChecked = (n: number) => !scenario.mayReorder && !excusedKeys.includes(scenario.keyOf(Math.floor(n)));
-  if (!isInOrder(handled.filter(isChecked), (n) => scenario.queueOf(n))) {
+  if (!scenario.mayReorder && !isInOrder(handled, (n) => scenario.queueOf(n))) {
     violations.push(`call order: ${handled.join()}`);
   }
-  if (!isInOrder(outputs.filter(isChecked), (n) => scenario.keyOf(Math.floor(n)))) {
+  if (!scenario.mayReorder && !isInOrder(outputs, (n) => scenario.keyOf(Math.floor(n)))) {
     violations.push(`output order: ${outputs.join()}`);
   }
   if (!scenario.mayDuplicate && outputs.length > expected.length) violations.push(`duplicates: ${outputs.join()}`);

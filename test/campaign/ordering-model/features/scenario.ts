@@ -120,6 +120,7 @@ export class Scenario {
     const excluded: Feature[] = [];
     if (this.mode.ordering === 'none') excluded.push(...WITH_ORDERING, 'concurrent', 'manyPerKey');
     else if (drawn.includes('batch') && drawn.includes('manyPerKey')) excluded.push('idempotent', 'fairness');
+    if (this.mode.ordering === 'key') excluded.push('transactional');
     return drawn.filter((name) => !excluded.includes(name));
   }
 }
