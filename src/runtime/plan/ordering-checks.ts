@@ -27,8 +27,17 @@ export function checkOrdering(
   if (deadLetter === 'block' && ordering !== 'none') {
     check.problem('"deadLetter: block" cannot be used with "ordering"; use "onDeadLetter: block-key"');
   }
+  checkTransactionalKeyOrder(options, check);
   checkFairnessWithKeyOrdering(options, check);
   checkOrderedNegativeAck(options, transport, check);
+}
+
+/** The next worker can see that the start of a partition is withheld, but not that the start of a key is. */
+function checkTransactionalKeyOrder({ ordering, transactional = false }: HandlerOptions, check: OptionChecker): void {
+  if (ordering !== 'key' || transactional === false) return;
+  check.problem(
+    '"transactional" cannot be used with "ordering: key", because the later messages of a key overtake the transaction of a crashed worker; use "effects" with an outbox, or type "failover" with "ordering: partition"',
+  );
 }
 
 /** Rejects a quota that would have no effect. */

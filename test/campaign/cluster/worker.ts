@@ -101,7 +101,7 @@ async function serve(namespace: Namespace, stop: AbortSignal): Promise<void> {
     write(line, level) {
       if (line.includes(POISON_REASON)) return;
       if (level === 'warn' || level === 'error') warnedAtMs = Date.now();
-      unloadAdvised ??= /pulsar-admin topics unload ([\w:/-]+)/.exec(line)?.[1];
+      unloadAdvised ??= /unload ([\w:/-]+) with \W+pulsar-admin/.exec(line)?.[1];
       console.error(new Date().toISOString(), namespace, line);
     },
   });

@@ -111,7 +111,9 @@ export function crashProgram(seed: number): CrashProgram {
 export function transactionalCrashProgram(seed: number, group: boolean): CrashProgram {
   const program = crashProgram(seed);
   const jobs = program.jobs.flatMap((job, i) => [{ id: `follow-before-${i}`, kind: 'follow' }, job]);
-  return { ...program, jobs, options: { ...program.options, transactional: { group } } };
+  // A transactional handler cannot have key order.
+  const ordering = program.options.ordering === 'key' ? 'none' : program.options.ordering;
+  return { ...program, jobs, options: { ...program.options, ordering, transactional: { group } } };
 }
 
 /** A cut of the program: any of its calls, any way of going wrong. @param calls those of the program without a cut. */

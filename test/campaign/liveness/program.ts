@@ -77,7 +77,7 @@ function generateHandler(dice: Dice): HandlerShape {
     concurrency: dice.oneOf([1, 2, 4, 16]),
     ...(dice.oneIn(4) && { timeoutMs: 5_000 }),
     ...(dice.oneIn(4) && { deliveryPause: { windowSize: dice.oneOf([1, 3]), maxDelayMs: 10_000 } }),
-    ...(dice.oneIn(5) && { transactional: { group: dice.oneIn(2) } }),
+    ...(dice.oneIn(5) && subscription.ordering !== 'key' && { transactional: { group: dice.oneIn(2) } }),
     ...(dice.oneIn(5) && { maxHeld: 3 }),
     ...(dice.oneIn(5) && { maxHeldBytes: 300 }),
     ...(dice.oneIn(5) && { maxPendingSettlements: 0 }),

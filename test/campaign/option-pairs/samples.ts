@@ -313,6 +313,7 @@ export const CONFLICTS: readonly Rule[] = [
   { ...isSet('handler.effects'), ...isSet('handler.idempotent') },
   { ...isSet('handler.effects'), ...isSet('handler.transactional') },
   { ...isSet('handler.effects'), ...isSet('handler.batch') },
+  { ...isSet('handler.transactional'), 'handler.ordering': ['key'] },
   { ...isSet('handler.when'), ...isSet('handler.batch') },
   { ...isSet('handler.whenProperty'), ...isSet('handler.batch') },
   { ...isSet('handler.when'), ...isSet('handler.whenProperty') },

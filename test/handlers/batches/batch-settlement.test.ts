@@ -162,7 +162,7 @@ it('a transaction keeps the order of a key whose messages use different producer
   expect(await output()).toEqual(['0', '1', '2']);
 });
 
-it('a transactional Key_Shared handler warns about crashes, and suggests groups once if it has a backlog', async () => {
+it('a transactional Key_Shared handler suggests groups once if it has a backlog', async () => {
   for (let n = 0; n < 450; n++) await world.publish('jobs', n);
   await world.clock.advanceBy(minutes(1));
   await world.start({
@@ -172,7 +172,7 @@ it('a transactional Key_Shared handler warns about crashes, and suggests groups 
         source: 'jobs',
         subscription: 's',
         type: 'key-shared',
-        ordering: 'key',
+        ordering: 'none',
         transactional: true,
         handle: () => success(out.message('a')),
       }),
@@ -180,8 +180,5 @@ it('a transactional Key_Shared handler warns about crashes, and suggests groups 
   });
   await world.clock.advanceBy(minutes(1));
 
-  expect(world.log.filter(({ message }) => /"effects"|group: true/.test(message))).toMatchObject([
-    { level: 'warn' },
-    { level: 'info' },
-  ]);
+  expect(world.log.filter(({ message }) => message.includes('group: true'))).toMatchObject([{ level: 'info' }]);
 });

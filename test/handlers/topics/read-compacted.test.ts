@@ -146,7 +146,6 @@ it('a restart does not repeat an older value whose newer one was committed', asy
       type: 'failover',
       transactional: true,
       consumer: { readCompacted: true },
-      ...ordered,
       handle({ payload }) {
         if (payload === 'first') return firstOutcome;
         applied.push(payload);

@@ -59,6 +59,7 @@ const PATIENT_CLOCK: Clock = {
   setTimer: (ms, run) => systemClock.setTimer(ms === ADMIN_API_TIMEOUT_MS ? SLOW_BROKER_MS : ms, run),
 };
 const PATIENT_ADMIN = { clock: PATIENT_CLOCK, requestTimeoutMs: SLOW_BROKER_MS };
+const COORDINATOR_COUNT = 16;
 const KEYS = ['a', 'key-0', 'key-1', 'order-42', 'Zürich', '日本語', '😀', 'b'];
 const folder = mkdtempSync(join(tmpdir(), 'pulsework-scalable-'));
 
@@ -368,6 +369,19 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       expect((await cliWith([handler])(['doctor'])).stdout).toContain('are separate topics');
     },
   );
+
+  test('never uses the transaction number 0, whose acknowledgements the broker drops', async (context) => {
+    const client = connect(context);
+    const ids = [];
+    while (ids.length < COORDINATOR_COUNT) {
+      const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
+      ids.push(transaction.id);
+      await transaction.abort();
+    }
+
+    expect(new Set(ids.map(({ mostBits }) => mostBits)).size).toBe(COORDINATOR_COUNT);
+    expect(ids.filter(({ leastBits }) => leastBits === 0n)).toEqual([]);
+  });
 
   test('commits transactions that publish to 16 keys at once', async (context) => {
     const scalable = await newTopic().create();
@@ -724,32 +738,52 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
       expect(textOf((await reader.read(context.signal))!)).toBe('third');
     });
 
-    test.for(['open', 'aborted'])(
-      'a reader has no message available behind an %s transaction',
-      async (state, context) => {
-        const { scalable, client, publisher } = await setUp(context);
-        await publisher.publish(bytes('second'));
-        const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
-        await publisher.publish(bytes('third'), undefined, { transaction });
-        if (state === 'aborted') await transaction.abort();
-
-        const reader = await client.reader({ topic: scalable.name, start: 'earliest' });
-        const read = [await reader.read(context.signal), await reader.read(context.signal)];
-        expect(read.map((message) => textOf(message!))).toEqual(['first', 'second']);
-        expect(await reader.hasMessageAvailable()).toBe(false);
-        if (state === 'open') await transaction.abort();
-      },
-    );
-
-    test('a reader of new messages receives those of a transaction that was open at its start', async (context) => {
+    test('a reader has no message available behind an aborted transaction', async (context) => {
       const { scalable, client, publisher } = await setUp(context);
+      await publisher.publish(bytes('second'));
+      const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
+      await publisher.publish(bytes('third'), undefined, { transaction });
+      await transaction.abort();
+
+      const reader = await client.reader({ topic: scalable.name, start: 'earliest' });
+      const read = [await reader.read(context.signal), await reader.read(context.signal)];
+      expect(read.map((message) => textOf(message!))).toEqual(['first', 'second']);
+      expect(await reader.hasMessageAvailable()).toBe(false);
+    });
+
+    test('a reader cannot tell the end behind an open transaction, and finds it after the commit', async (context) => {
+      const { scalable, client, publisher } = await setUp(context);
+      const reader = await client.reader({ topic: scalable.name, start: 'latest' });
       const transaction = await client.newTransaction({ scalable: true, timeoutMs: SLOW_BROKER_MS });
       await publisher.publish(bytes('second'), undefined, { transaction });
 
-      const reader = await client.reader({ topic: scalable.name, start: 'latest' });
+      const impatient = connect(context, { operationTimeoutMs: 3_000 });
+      await expect(impatient.reader({ topic: scalable.name, start: 'latest' })).rejects.toThrow('cannot find the end');
+      const isAvailable = reader.hasMessageAvailable();
       await transaction.commit();
-      await publisher.publish(bytes('third'));
+
+      expect(await isAvailable).toBe(true);
       expect(textOf((await reader.read(context.signal))!)).toBe('second');
+    });
+
+    test('a reader reaches the last message, although a dispatch rate silences the broker', async (context) => {
+      const namespace = `public/throttled-${randomUUID()}`;
+      await admin().call('PUT', `/namespaces/${namespace}`);
+      const rate = { dispatchThrottlingRateInMsg: 1, dispatchThrottlingRateInByte: -1, ratePeriodInSecond: 4 };
+      await admin().call('POST', `/namespaces/${namespace}/dispatchRate`, rate);
+      const scalable = await new ScalableTopic(admin, `${namespace}/events`).create();
+      await scalable.createQueueSubscription('s');
+      const client = connect(context, { operationTimeoutMs: SLOW_BROKER_MS });
+      const publisher = await client.publisher(scalable.name);
+      await publisher.publish(bytes('first'));
+      await (await client.reader({ topic: scalable.name, start: 'latest' })).close();
+      for (const text of ['second', 'third']) await publisher.publish(bytes(text));
+
+      const reader = await client.reader({ topic: scalable.name, start: 'earliest' });
+      const read: string[] = [];
+      while (await reader.hasMessageAvailable()) read.push(textOf((await reader.read(context.signal))!));
+
+      expect(read).toEqual(['first', 'second', 'third']);
     });
 
     test('a reader reaches the end only with the last message of the last batch', async (context) => {

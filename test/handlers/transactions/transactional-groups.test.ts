@@ -317,7 +317,7 @@ describe('the healthy messages in a transaction shared by several input messages
     };
   }
 
-  it.each<HandlerOptions>([{ type: 'shared' }, { type: 'key-shared', ordering: 'key' }])(
+  it.each<HandlerOptions>([{ type: 'shared' }, { type: 'key-shared', ordering: 'none' }])(
     'commit after their redelivery, without a second run, when the broker rejects only one input: %j',
     async (options) => {
       rejectOneEntry();
@@ -353,9 +353,9 @@ describe('the healthy messages in a transaction shared by several input messages
 });
 
 it.each([true, { group: true }])(
-  "with transactional %j, a message whose transaction aborted reruns before its key's next message, however the redelivery is timed",
+  "with transactional %j, a message whose transaction aborted reruns before its partition's next message, however the redelivery is timed",
   async (transactional) => {
-    await start(echo, { type: 'key-shared', ordering: 'key', transactional });
+    await start(echo, { type: 'failover', ordering: 'partition', transactional });
     // Each round reports the abort one microtask later, so that the redelivery meets every step of the settlement.
     for (const round of range(60)) {
       faults.commit = async (transaction) => {
@@ -373,10 +373,10 @@ it.each([true, { group: true }])(
 );
 
 describe.each<readonly [string, HandlerOptions]>([
-  ['Key_Shared', { type: 'key-shared', ordering: 'key' }],
-  ['Failover', { type: 'failover', ordering: 'key', concurrency: 16 }],
-])('two workers with multi-message transactions and key ordering on %s', (_, options) => {
-  it('commit each result once and in key order through failed publishes, acknowledgements and commits', async () => {
+  ['Key_Shared', { type: 'key-shared', ordering: 'none' }],
+  ['Failover', { type: 'failover', concurrency: 16 }],
+])('two workers with multi-message transactions on %s', (_, options) => {
+  it('commit each result once through failed publishes, acknowledgements and commits', async () => {
     let calls = 0;
     faults.publish = () => (++calls % 41 === 0 ? fail('CONNECTION_LOST', true) : delay(1));
     faults.acknowledge = () => (++calls % 7 === 0 ? fail('CONNECTION_LOST', true, calls % 2 === 0) : undefined);
@@ -388,8 +388,7 @@ describe.each<readonly [string, HandlerOptions]>([
     await start(echo, options);
     await publish(200, 20);
     await world.clock.advanceBy(seconds(600));
-    const byKey = (values: number[]): number[] => values.toSorted((a, b) => (a % 20) - (b % 20));
-    expect([byKey(await outputs()), world.backlog('jobs', 's')]).toEqual([byKey(range(200)), 0]);
+    expect([await sortedOutputs(), world.backlog('jobs', 's')]).toEqual([range(200), 0]);
     expect(new Set(runs)).toEqual(new Set(firstAttempts(range(200))));
     expect(Math.max(...groupSizes)).toBeGreaterThan(1);
   });

@@ -70,8 +70,7 @@ const state = async (): Promise<unknown> => ({
 
 describe('a transactional handler with ordering', () => {
   it.each<readonly [string, HandlerOptions]>([
-    ['key', { type: 'key-shared', ordering: 'key' }],
-    ['key without ordered nacks', { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' }],
+    ['partition on Exclusive', { type: 'exclusive', ordering: 'partition' }],
     ['partition', { type: 'failover', ordering: 'partition' }],
   ])('by %s lets no later message overtake one whose transaction aborted', async (_, options) => {
     scripted.script.commit = [undefined, abortedByBroker];
@@ -85,9 +84,9 @@ describe('a transactional handler with ordering', () => {
     await world.drain(runtime);
   });
 
-  it('delays the next message of a key after a commit with an unknown outcome, but eventually runs it', async () => {
+  it('delays the next message of a partition after a commit with an unknown outcome, but eventually runs it', async () => {
     scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
-    const { runtime, runs } = await start(echo, { type: 'key-shared', ordering: 'key' });
+    const { runtime, runs } = await start(echo, { type: 'failover', ordering: 'partition' });
     for (const value of [1, 2]) await world.publish('jobs', value, { key: 'k' });
     await world.clock.advanceBy(seconds(39));
     expect(runs).toEqual([1]);
@@ -98,7 +97,7 @@ describe('a transactional handler with ordering', () => {
     await world.drain(runtime);
   });
 
-  it('keeps key order when the connection is lost during a commit', async () => {
+  it('keeps the order when the connection is lost during a commit', async () => {
     scripted.script.commit = [
       async (commit) => {
         await cut.links[0]?.cut();
@@ -108,7 +107,7 @@ describe('a transactional handler with ordering', () => {
       },
       abortedByBroker,
     ];
-    const { runtime, runs } = await start(echo, { type: 'key-shared', ordering: 'key' });
+    const { runtime, runs } = await start(echo, { type: 'failover', ordering: 'partition' });
     for (const value of [1, 2]) await world.publish('jobs', value, { key: 'k' });
     await world.clock.advanceBy(seconds(100));
 
@@ -117,14 +116,14 @@ describe('a transactional handler with ordering', () => {
     await world.drain(runtime);
   });
 
-  it('keeps key order and does not rerun a message whose ack failed on a lost connection', async () => {
+  it('keeps the order and does not rerun a message whose ack failed on a lost connection', async () => {
     scripted.script.acknowledge = [
       async (acknowledge) => {
         await cut.links[0]?.cut();
         await notSent()(acknowledge);
       },
     ];
-    const { runtime, runs } = await start(echo, { type: 'key-shared', ordering: 'key' });
+    const { runtime, runs } = await start(echo, { type: 'failover', ordering: 'partition' });
     for (const value of [1, 2]) await world.publish('jobs', value, { key: 'k' });
     await world.clock.advanceBy(seconds(5));
     expect(await state()).toMatchObject({ out: [], backlog: 2 });
@@ -136,12 +135,12 @@ describe('a transactional handler with ordering', () => {
     await world.drain(runtime);
   });
 
-  it('keeps a key blocked across a disconnect while its commit is pending', async () => {
+  it('keeps a partition blocked across a disconnect while its commit is pending', async () => {
     const broker = new EmbeddedBroker({ clock: world.clock, transactions: { store: memoryMetadataStore() } });
     // The first two calls are the question at start; then begin, open a publisher, publish, acknowledge, commit.
     const plan = { at: 7, fault: 'hangs', clock: world.clock } as const;
     const faulty = new FaultyTransport(embedded({ broker }), plan);
-    const options = { type: 'key-shared', ordering: 'key' } as const;
+    const options = { type: 'failover', ordering: 'partition' } as const;
     const { runtime, runs } = await start(echo, options, { transport: faulty, callTimeoutMs: 5_000 });
     for (const value of [1, 2]) {
       await broker.publish('jobs', { payload: Buffer.from(String(value)), key: 'k', properties: {} });

@@ -34,6 +34,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { runCli } from '../../support/fixtures/run-cli.js';
 import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
 import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
@@ -768,6 +769,12 @@ it('a copy of the database in its own namespace has other keys only for later ti
   cpSync(join(dir, 'live'), join(dir, 'staging'), { recursive: true });
   await live.advanceBy(minutes(15));
   await live.close();
+  await expect(startOnFolder('staging')).rejects.toThrow('pulsework workflows claim');
+  const copy = { store: sqliteWorkflowStore({ path: join(dir, 'staging', 'workflows.db') }), definitions: [renewal] };
+  const claim = await runCli(['workflows', 'claim', '--yes'], {
+    config: { namespace: 'acme/staging', workflows: copy },
+  });
+  expect(claim.code, claim.stderr).toBe(0);
   const staging = await startOnFolder('staging');
   await staging.advanceBy(minutes(20));
 

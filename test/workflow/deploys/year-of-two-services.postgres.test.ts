@@ -155,6 +155,10 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
       clock.leap(10_000);
       for (const table of TABLES) await eventually(() => database.countRows(table)).toBe(0);
       await eventually(async () => (await records()).map(({ name, id }) => `${name} ${id}`).sort()).toEqual([
+        'pulsework/namespaces/payments namespaces',
+        'pulsework/namespaces/payments-report namespaces',
+        'pulsework/namespaces/thumbnails namespaces',
+        'pulsework/namespaces/thumbnails-report namespaces',
         'pulsework/presence/payments presence',
         'pulsework/presence/thumbnails presence',
         'pulsework/schedule/payments-report rare',

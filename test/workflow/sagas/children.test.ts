@@ -139,7 +139,7 @@ describe('a stopped child', () => {
 
     for (const waitMs of [minutes(8), minutes(60)]) {
       expect(await statusAfter(waitMs)).toBe('running');
-      expect(JSON.stringify(stalls())).toContain('pulsework workflows show rental R');
+      expect(JSON.stringify(stalls())).toMatch(/rental.{3,5}R.*pulsework workflows show/);
     }
     expect(JSON.stringify(fleet.logs)).toContain('undoes nothing until its child');
 
@@ -166,7 +166,7 @@ describe('a stopped child', () => {
 
     await handle().signal('bought');
     await statusAfter(minutes(10));
-    expect(JSON.stringify(stalls())).toContain('pulsework workflows show rental R');
+    expect(JSON.stringify(stalls())).toMatch(/rental.{3,5}R.*pulsework workflows show/);
   });
 
   it('does not slow a test down by a cleanup of many days', async () => {

@@ -26,7 +26,6 @@ import { sleep } from '../../../../src/core/base/waits.js';
 import { AttemptMemory, memoryAttemptStore, type FakeClock } from '../../../../src/testing.js';
 import { overrideSubscription } from '../../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../../support/fakes/transport-with.js';
-import type { MovedKeys } from './moved-keys.js';
 import type { Feature, Scenario } from './scenario.js';
 
 /** The state that outlives a worker. */
@@ -36,7 +35,6 @@ export interface Surroundings {
   readonly broker: EmbeddedBroker;
   readonly keys: IdempotencyStore;
   readonly handled: number[];
-  readonly movedKeys: MovedKeys;
   readonly violations: string[];
   readonly counts: Map<string, number>;
   note(event: string): void;
@@ -211,7 +209,7 @@ export class Worker {
   }
 
   #transport(): Transport {
-    const { broker, scenario, counts, movedKeys } = this.world;
+    const { broker, scenario, counts } = this.world;
     const inner = embedded({ broker });
     return transportWith(inner, {
       publisher: async (...args) => {
@@ -227,20 +225,12 @@ export class Worker {
         const subscription = await inner.subscribe(spec);
         this.#subscriptions.push(subscription);
         return overrideSubscription(subscription, {
-          receive: async (signal) => {
-            const message = await subscription.receive(signal);
-            if (message !== undefined) movedKeys.onReceived(this, message);
-            return message;
-          },
           acknowledge: async (ids, where) => {
             const unloads = counts.get('unload');
             this.world.note(
               `acknowledge ${ids.map(({ entryId, batchIndex }) => `${entryId}:${batchIndex}`).join(' ')}`,
             );
-            // The broker can dispatch to another worker before this call returns.
-            const firstReceipt = movedKeys.receiptCount;
             await subscription.acknowledge(ids, where);
-            if (where?.transaction !== undefined) movedKeys.onHeld(this, ids, where.transaction, firstReceipt);
             await this.#inLine('network', 'broker', () =>
               counts.get('unload') === unloads ? undefined : Promise.reject(lost()),
             );
@@ -257,7 +247,6 @@ export class Worker {
           const aborts = scenario.strikes('abort', count);
           this.world.note(aborts ? 'abort' : 'commit');
           await (aborts ? transaction.abort() : commit());
-          if (!aborts) movedKeys.onCommitted(transaction);
           if (scenario.has('unknownCommit') && scenario.draw(`unknown ${count}`) < (aborts ? 0.5 : 0.1)) {
             this.world.note('result unknown');
             Object.defineProperty(transaction, 'state', { value: 'open' });

@@ -45,8 +45,8 @@ function section(name: string, options: Partial<HandlerOptions> = {}): readonly 
 }
 
 describe('the explain() report on handler configuration', () => {
-  it('says that a crash can break the key order of a transactional handler only', () => {
-    const ordered = { type: 'key-shared', ordering: 'key' } as const;
+  it('says that a crash can break the order of a transactional handler only', () => {
+    const ordered = { type: 'failover', ordering: 'partition' } as const;
 
     expect(explained({ ...ordered, transactional: true }).orderingPromise).toContain('a crash during a transaction');
     expect(explained(ordered).orderingPromise).not.toContain('crash');
