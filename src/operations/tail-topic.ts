@@ -1,6 +1,7 @@
 // Reads and decodes the messages of a topic without affecting its subscriptions.
 import { isUtf8 } from 'node:buffer';
 import { TransportError, toError } from '../core/base/errors.js';
+import type { PointInTime } from '../core/base/temporal.js';
 import { decodeMessage, textCodec, type Codec } from '../core/message/codec.js';
 import { formatMessageId } from '../core/message/message-id.js';
 import type { MessageKey, ReceivedMessage } from '../core/message/message.js';
@@ -17,7 +18,7 @@ export interface TailOptions {
   /** A short or full topic name. All partitions are read. */
   readonly topic: string;
   /** @default 'latest' */
-  readonly from?: 'earliest' | 'latest' | Date | undefined;
+  readonly from?: 'earliest' | 'latest' | PointInTime | undefined;
   /** Whether to wait for more messages at the end of the topic. @default true */
   readonly follow?: boolean | undefined;
   /** @default the schema of each message, otherwise JSON or text */

@@ -4,6 +4,7 @@ import { describeValue } from '../base/errors.js';
 import { exponentialDelayMs } from '../base/exponential-delay.js';
 import { checkOptions, option, type OptionTable } from '../base/option-table.js';
 import { OptionChecker, hours, minutes, seconds } from '../base/options.js';
+import { toDelayMs, type Delay } from '../base/temporal.js';
 
 /**
  * Returns the delay before a redelivery, in milliseconds.
@@ -84,8 +85,9 @@ export function steppedBackoff(delaysMs: readonly number[]): Backoff {
   return (redeliveries) => steps[Math.min(Math.max(0, redeliveries), steps.length - 1)] as number;
 }
 
-/** Uses the same delay for every redelivery. @param delayMs milliseconds; 0 redelivers immediately. */
-export function fixedBackoff(delayMs: number): Backoff {
+/** Uses the same delay for every redelivery. @param delay 0 redelivers immediately. */
+export function fixedBackoff(delay: Delay): Backoff {
+  const delayMs = toDelayMs(delay);
   const check = new OptionChecker('fixedBackoff');
   check.required({ delayMs }, { delayMs: 'a duration in milliseconds' });
   check.durationMs('delayMs', delayMs);

@@ -2,6 +2,7 @@
 import { describeValue } from '../../core/base/errors.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
+import { isValidTime, toDate } from '../../core/base/temporal.js';
 import { parseMessageId } from '../../core/message/message-id.js';
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import { truncateLetterText, type StoredLetter } from './stored-letter.js';
@@ -22,7 +23,7 @@ const FILTER_NAMES = [...EXACT_MATCH_FILTER_NAMES, 'keys', 'fingerprint', 'searc
 
 export const dateOption: OptionTable<DeadLetterQuery>['since'] = option.satisfying(
   'a valid Date',
-  (time) => time instanceof Date && time.getTime() >= 0,
+  (time) => isValidTime(time) && toDate(time).getTime() >= 0,
 );
 
 const READ_OPTIONS = {
@@ -116,8 +117,8 @@ export function createLetterMatcher(query: DeadLetterQuery): (letter: StoredLett
     (keys === undefined || keys.has(letter.key)) &&
     (fingerprint === undefined || hasFingerprint(letter, fingerprint)) &&
     (search === undefined || matchesSearch(searchedFields(letter, ruleOf(letter)), search)) &&
-    (since === undefined || letter.failedAtMs >= since.getTime()) &&
-    (until === undefined || letter.failedAtMs < until.getTime());
+    (since === undefined || letter.failedAtMs >= toDate(since).getTime()) &&
+    (until === undefined || letter.failedAtMs < toDate(until).getTime());
 }
 
 /** Also accepts the fingerprint as a table prints it. */

@@ -1,4 +1,5 @@
 // The options and results of dead letter operations.
+import type { PointInTime } from '../../core/base/temporal.js';
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { SchemaInfo } from '../../core/message/schema-info.js';
 import type { Transport } from '../../ports/transport.js';
@@ -33,9 +34,9 @@ export interface DeadLetterQuery {
   /** Like `key`, but a letter may have any of these keys. */
   readonly keys?: readonly string[] | undefined;
   /** The earliest failure time, inclusive. */
-  readonly since?: Date | undefined;
+  readonly since?: PointInTime | undefined;
   /** The latest failure time, exclusive. */
-  readonly until?: Date | undefined;
+  readonly until?: PointInTime | undefined;
   /** Stops after this many letters. A purge also counts those that it skips. @default no limit */
   readonly limit?: number | undefined;
   /** Ignores letters that arrived after the dry run that returned this snapshot. @default the start of the call */

@@ -1,11 +1,12 @@
 // The options and results of the operations on retained messages. All texts in the results are redacted.
+import type { PointInTime } from '../../core/base/temporal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 
 export interface MessageRange {
   /** The earliest publish time, inclusive. @default 24 hours before `until` */
-  readonly since?: Date | undefined;
+  readonly since?: PointInTime | undefined;
   /** The latest publish time, exclusive. @default the start of the call */
-  readonly until?: Date | undefined;
+  readonly until?: PointInTime | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -63,7 +64,7 @@ export interface FindResult extends Findings {
 export interface ReplayOptions extends MessageRange {
   readonly handler: string;
   /** The earliest publish time, inclusive. */
-  readonly since: Date;
+  readonly since: PointInTime;
   /** A binary key is written in base64. */
   readonly key?: string | undefined;
   /** Like `key`, but a message may have any of these keys. @default all */

@@ -1,4 +1,5 @@
 // Reports what would happen if a release took over now. It changes nothing.
+import { toDate } from '../../core/base/temporal.js';
 import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { ConfigurationError, PulseworkError, toError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
@@ -122,7 +123,7 @@ export async function rehearseSupervised(
       findings.push(...triggerFindings(live, inspection, declared, versions));
       findings.push(...selectionFindings(selection, live, inspection));
       const intakeChecks = stored === undefined ? new Map() : createIntakeChecks(declared, stored);
-      const sinceMs = since?.getTime() ?? inspection.clock.now() - DEFAULT_RECENT_MS;
+      const sinceMs = toDate(since)?.getTime() ?? inspection.clock.now() - DEFAULT_RECENT_MS;
       const context = { live, inspection, traffic: new TopicTraffic(inspection, sinceMs) };
       const deps = { ...context, intakeChecks, sample, sinceMs, onProgress, stored, receiversByWorkflow };
       const broker = await checkBroker(config, deps);

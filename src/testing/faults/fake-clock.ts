@@ -2,6 +2,7 @@
 import { bisectFirstIndex } from '../../broker/base/bisect.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, minutes } from '../../core/base/options.js';
+import { toDelayMs, type Delay } from '../../core/base/temporal.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 import { sleepOneRealMs, waitForRealEventLoopTurn } from '../../system/real-event-loop.js';
 
@@ -95,7 +96,8 @@ export class FakeClock implements Clock {
    * @param ms Non-negative milliseconds. 0 runs only work that is already due.
    * @throws ConfigurationError if `ms` is not a valid duration.
    */
-  async advanceBy(ms: number): Promise<void> {
+  async advanceBy(delay: Delay): Promise<void> {
+    const ms = toDelayMs(delay);
     const check = new OptionChecker('advanceBy');
     check.required({ ms }, { ms: 'a duration in milliseconds' });
     check.durationMs('ms', ms);

@@ -1,6 +1,7 @@
 // What `testRuntime` and `testFleet` share: publishing, advancing time and reading the results.
 import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
-import type { MessageOptions } from '../../core/message/message.js';
+import type { Delay } from '../../core/base/temporal.js';
+import { withDates, type MessageOptions } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
@@ -56,7 +57,10 @@ export abstract class TestKit {
   async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
     const name = this.#fullTopicName(topic);
     const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#deps.topicReader.codecOf(name) });
-    return this.broker.publish(name, await encodeMessage({ topic: target, payload, options }, this.clock));
+    return this.broker.publish(
+      name,
+      await encodeMessage({ topic: target, payload, options: withDates(options) }, this.clock),
+    );
   }
 
   /** Resolves when no more work can happen without advancing the clock. */
@@ -66,12 +70,12 @@ export abstract class TestKit {
 
   /**
    * Advances time and runs all work that becomes due.
-   * @param ms Non-negative milliseconds.
+   * @param delay Non-negative milliseconds, or a `Temporal.Duration`.
    * @throws ConfigurationError; in a strict test, WorkflowError WORKFLOW_DIVERGED after a non-deterministic call
    */
-  async advanceBy(ms: number): Promise<void> {
+  async advanceBy(delay: Delay): Promise<void> {
     await this.settled();
-    await this.clock.advanceBy(ms);
+    await this.clock.advanceBy(delay);
     await this.settled();
     this.#deps.determinism.throwIfFailed();
   }

@@ -181,7 +181,7 @@ describe('a stopped child', () => {
     await expect(test.result(order, 'A')).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });
 
     expect(undone(shop)).toEqual(['undo charge']);
-    expect(advanceBy.mock.calls.filter(([ms]) => ms >= minutes(1)).length).toBeLessThan(20);
+    expect(advanceBy.mock.calls.filter(([ms]) => Number(ms) >= minutes(1)).length).toBeLessThan(20);
   });
 
   it('is reported for as long as no worker runs it', async () => {

@@ -1,4 +1,5 @@
 // Writes the options of a replay as the command that an operator can paste into a shell.
+import { toDate } from '../../../core/base/temporal.js';
 import type { ReplayOptions } from '../types.js';
 import { selectedKeysOf } from './message-selector.js';
 
@@ -6,7 +7,7 @@ const KEY_FLAG = / --key ((?:'[^']*'|\\'|[^' ])+)/g;
 
 export function formatReplayCommand(options: ReplayOptions): string {
   const { handler, since, until, types, again, newest, replace, replayId, from } = options;
-  const range = { since: since.toISOString(), until: until?.toISOString() };
+  const range = { since: toDate(since).toISOString(), until: toDate(until)?.toISOString() };
   const flags = { handler, ...range, key: selectedKeysOf(options), type: types?.map(String), again, newest, replace };
   return `pulsework replay${formatFlags({ ...flags, 'replay-id': again === true && replayId, from })}`;
 }

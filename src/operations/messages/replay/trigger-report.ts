@@ -1,5 +1,6 @@
 // Explains the effect of a replay to a trigger, and chooses the replays that finish the repair.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
+import { toDate } from '../../../core/base/temporal.js';
 import { updateNameOf } from '../../../workflow/records/update-events.js';
 import type { Inspection } from '../inspection.js';
 import type { ReplayOptions } from '../types.js';
@@ -32,7 +33,7 @@ export function reportTriggerReplay(
   if (options.dryRun === true) return [correction ?? options];
   // An earlier part of this replay has deleted the histories that named its signals.
   const isContinued = trigger.canStart && (options.from !== undefined || (options.newest === true && hasOwnRuns));
-  const since = new Date(Math.min(options.since.getTime(), replay.oldestReplacedMs));
+  const since = new Date(Math.min(toDate(options.since).getTime(), replay.oldestReplacedMs));
   const resends = senders
     // Without `newest`, this replay has sent the signals of its own topic.
     .filter((sender) => sender !== trigger || options.newest === true)

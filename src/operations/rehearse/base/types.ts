@@ -1,11 +1,12 @@
 // The options and the report of `rehearse`.
+import type { PointInTime } from '../../../core/base/temporal.js';
 
 /** The options of `rehearse`. */
 export interface RehearseOptions {
   /** The most waiting messages, and the most recent ones, to decode for each handler and topic. @default 10,000 */
   readonly sample?: number | undefined;
   /** Acknowledged messages count as recent from this time on. @default 24 hours ago */
-  readonly since?: Date | undefined;
+  readonly since?: PointInTime | undefined;
   /**
    * Accepts the findings with these `acceptName`s, which then are warnings that fail no rehearsal. A subscription's name
    * stands for the errors on all its topics.

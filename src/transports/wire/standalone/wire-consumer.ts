@@ -1,5 +1,6 @@
 // The standalone consumer: a subscription plus negative acknowledgement backoff (PIP-106) and an ack timeout. The
 // runtime manages its own delays and uses `WireSubscription` directly.
+import { toDate, type PointInTime } from '../../../core/base/temporal.js';
 import { invalidAbortSignalError } from '../../../core/client/receive-queue.js';
 import type { DelayedDeliveryBuffer } from './delayed-delivery-buffer.js';
 import { PulseworkError, TransportError } from '../../../core/base/errors.js';
@@ -155,8 +156,8 @@ export class WireConsumer implements Subscription {
     this.#subscription.resume();
   }
 
-  seek(to: SeekTarget): Promise<void> {
-    return this.#subscription.seek(to);
+  seek(to: SeekTarget | PointInTime): Promise<void> {
+    return this.#subscription.seek(toDate(to));
   }
 
   /**
