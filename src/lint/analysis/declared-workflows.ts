@@ -1,7 +1,7 @@
 // Finds the functions that the engine calls, in `@Workflow` classes and in calls of `defineWorkflow`.
 import { pulseworkNameOf } from './external-names.js';
 import type { SourceFile } from './source-file.js';
-import { isClass, isFunction, keyOf, patternOf, unwrap, type ClassNode, type Node } from './syntax.js';
+import { isClass, isFunction, keyOf, patternOf, unwrap, type ClassNode, type MemberNode, type Node } from './syntax.js';
 
 export interface EntryPoint {
   /** A function or a field initialiser. */
@@ -17,7 +17,12 @@ const KIND_BY_DECORATOR = new Map<string | undefined, EntryPoint['kind']>([
 
 export function findEntryPoints(file: SourceFile): EntryPoint[] {
   return file.nodes.flatMap((node): EntryPoint[] => {
-    if (isClass(node)) return decoratorsOf(file, node).includes('Workflow') ? entryPointsOfClass(file, node) : [];
+    if (isClass(node)) {
+      if (!decoratorsOf(file, node).includes('Workflow')) return [];
+      return entryPointsOfClass(file, node, (method) =>
+        decoratorsOf(file, method).flatMap((decorator) => KIND_BY_DECORATOR.get(decorator) ?? []),
+      );
+    }
     if (node.type !== 'CallExpression' || pulseworkNameOf(file, node.callee) !== 'defineWorkflow') return [];
     const functions = file.propertyOf(node.arguments[0], 'run').flatMap((run) => file.functionsOf(run));
     return functions.map((owner) => ({ owner, kind: 'run' }));
@@ -31,14 +36,18 @@ export function flowParameterOf({ owner, kind }: EntryPoint): Node | undefined {
   return parameter && patternOf(parameter);
 }
 
-function entryPointsOfClass(file: SourceFile, { body }: ClassNode): EntryPoint[] {
+/** @param kindsOf tells what the decorators of a method declare */
+export function entryPointsOfClass(
+  file: SourceFile,
+  { body }: ClassNode,
+  kindsOf: (method: MemberNode) => EntryPoint['kind'][],
+): EntryPoint[] {
   return body.body.flatMap((member): EntryPoint[] => {
     if ((member.type !== 'MethodDefinition' && member.type !== 'PropertyDefinition') || member.static) return [];
     const name = keyOf(member);
     if (name === 'run') return file.functionsOf(member).map((owner) => ({ owner, kind: 'run' }));
     if (member.type === 'PropertyDefinition') return [{ owner: member, kind: 'construction' }];
-    const declared = decoratorsOf(file, member).flatMap((decorator) => KIND_BY_DECORATOR.get(decorator) ?? []);
-    const kinds = name === 'constructor' ? (['construction'] as const) : declared;
+    const kinds = name === 'constructor' ? (['construction'] as const) : kindsOf(member);
     return kinds.flatMap((kind) => file.functionsOf(member).map((owner) => ({ owner, kind })));
   });
 }

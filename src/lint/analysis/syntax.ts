@@ -5,6 +5,7 @@ export type Node = Syntax.Node;
 export type Call = Syntax.CallExpression;
 export type FunctionNode = Syntax.Function | Syntax.ArrowFunctionExpression;
 export type ClassNode = Syntax.Class;
+export type MemberNode = Syntax.MethodDefinition | Syntax.PropertyDefinition;
 
 /** Nodes that have the value of their `expression`. */
 const WRAPPERS = new Set([

@@ -34,15 +34,21 @@ interface Access {
 export const noMutationInStep: Rule = {
   description: 'Disallow steps that change variables or fields of their workflow',
   check: (node, code) => {
-    const binding = unwrap(node) === node ? code.file.bindingOf(node) : undefined;
-    const steps = binding?.references.includes(node) === true ? code.placesOf(node).filter(isStep) : [];
-    if (binding === undefined || steps.length === 0) return undefined;
-    const write = accessAt(node, code);
-    if (!write.isWrite || !(isLost(write, binding, code) || isLostInList(write, binding, code))) return undefined;
-    const target = code.file.textOf(write.target);
+    const target = findLostChange(node, code);
+    if (target === undefined) return undefined;
     return `This step changes \`${target}\`, but a replay skips finished steps, so the change is lost after a restart. Return the value from the step, and change \`${target}\` after \`await\`.`;
   },
 };
+
+/** Returns the text of what a step changes at this node, if a replay loses that change. Workers call it at their start. */
+export function findLostChange(node: Node, code: WorkflowCode): string | undefined {
+  const binding = unwrap(node) === node ? code.file.bindingOf(node) : undefined;
+  const steps = binding?.references.includes(node) === true ? code.placesOf(node).filter(isStep) : [];
+  if (binding === undefined || steps.length === 0) return undefined;
+  const write = accessAt(node, code);
+  if (!write.isWrite || !(isLost(write, binding, code) || isLostInList(write, binding, code))) return undefined;
+  return code.file.textOf(write.target);
+}
 
 /** Whether code outside the step depends on a write to `binding`. */
 function isLost(write: Access, binding: Binding, code: WorkflowCode): boolean {

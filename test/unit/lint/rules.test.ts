@@ -22,8 +22,8 @@ it.each(cases)('the linter $title', ({ file, text }) => {
 });
 
 it.each([
-  ['`Date.now()` returns', 'Use `flow.now()`'],
-  ['`new Date()` returns', 'Use `new Date(flow.now())`'],
+  ['`performance.now()` returns', 'Use `flow.now()`'],
+  ['`new Date()` returns', 'Set the field in `run`'],
   ['`newId()` returns', 'Use `flow.uuid()`'],
   ['`setTimeout()` starts', 'Use `await flow.sleep(name, ms)`'],
   ['`bank.refund(...)` is awaited', 'Write `await flow.step(name, () => bank.refund(...))`'],

@@ -18,39 +18,39 @@ const helpers = (...bodies: string[]): string =>
   ].join('\n');
 
 export const SYNTAX_CASES: Readonly<Record<string, string>> = {
-  'ignores a file without workflows': 'export const now = () => Date.now();',
+  'ignores a file without workflows': 'export const now = () => performance.now();',
 
   'finds class expressions, and ignores static members and other decorators': `
     import { Signal, Workflow, defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
     import { bank, sealed } from './shop.js';
     export const Order = @sealed @Workflow('order') class {
-      static startedMs = Date.now();
-      static run() { return Date.now(); }
-      static { Date.now(); }
+      static startedMs = performance.now();
+      static run() { return performance.now(); }
+      static { performance.now(); }
       readonly createdMs = Date.now(); ${CLOCK}
-      constructor() { Date.now(); } ${CLOCK}
-      unused() { return Date.now(); }
-      @Signal('paid') paid() { Date.now(); } ${CLOCK}
+      constructor() { new Date(); } ${CLOCK}
+      unused() { return performance.now(); }
+      @Signal('paid') paid() { performance.now(); } ${CLOCK}
       async run(flow = fallback) { flow.sleep('a', 1); } ${FLOATING}
     };
     defineWorkflow();
-    defineWorkflow({ ...others, attributes: () => Date.now() });
-    export const both = (flow: ExtendedFlow & { id: string }) => Date.now(); ${CLOCK}
-    export const either = (flow: ExtendedFlow | undefined) => Date.now(); ${CLOCK}
-    export const list = (flows: Array<ExtendedFlow>, count: number) => Date.now();`,
+    defineWorkflow({ ...others, attributes: () => performance.now() });
+    export const both = (flow: ExtendedFlow & { id: string }) => performance.now(); ${CLOCK}
+    export const either = (flow: ExtendedFlow | undefined) => performance.now(); ${CLOCK}
+    export const list = (flows: Array<ExtendedFlow>, count: number) => performance.now();`,
 
   'follows require, computed names and values that refer to themselves': helpers(
     `const timers = require('node:timers');
     timers.setTimeout(log); ${CLOCK}
     load('node:timers').setTimeout(log);
     require(name).setTimeout(log);
-    Date['now'](); ${CLOCK}
-    Date[now]();
+    performance['now'](); ${CLOCK}
+    performance[now]();
     let node = order;
     node = node.next;
     node.visit();
     await node.save();
-    const clock = order.isUtc ? Date : undefined;
+    const clock = order.isUtc ? performance : undefined;
     clock.now(); ${CLOCK}
     const random = order.random ?? Math.random;
     random(); ${CLOCK}
@@ -72,28 +72,29 @@ export const SYNTAX_CASES: Readonly<Record<string, string>> = {
     this.#late();
     this.#early();
     await this.forever();`,
-    `stamp() { return Date.now(); } ${CLOCK}
+    `stamp() { return performance.now(); } ${CLOCK}
     async #pause(flow) { await flow.sleep('a', 1); }
-    #late() { return Date.now(); } ${CLOCK}
+    #late() { return performance.now(); } ${CLOCK}
     #early() { return 0; }
-    #unused() { return Date.now(); }
+    #unused() { return performance.now(); }
     countDown(flow, n) { return n === 0 ? flow.sleep('a', 1) : this.countDown(flow, n - 1); }
     forever() { return this.forever(); }
-    get age() { return Date.now(); } ${CLOCK}
-    notAGetter() { return Date.now(); }`,
+    get age() { return performance.now(); } ${CLOCK}
+    notAGetter() { return performance.now(); }`,
   ),
 
   'knows which callbacks are workflow code': helpers(
-    `await flow.scope('a', () => Date.now()); ${CLOCK}
-    await flow.condition('a', () => Date.now() > 0); ${CLOCK}
-    flow.onSignal('a', () => Date.now()); ${CLOCK}
-    flow.onUpdate('a', () => Date.now()); ${CLOCK}
-    flow.onUpdate('b', log, { validate: () => Date.now() }); ${CLOCK}
-    flow.query('a', () => Date.now());
-    await new Promise(() => Date.now()); ${CLOCK}
-    new Emitter(() => Date.now());
-    Promise(() => Date.now());
-    log(() => Date.now());
+    `log(Date.now(), new Date(), Temporal.Now.instant());
+    await flow.scope('a', () => performance.now()); ${CLOCK}
+    await flow.condition('a', () => performance.now() > 0); ${CLOCK}
+    flow.onSignal('a', () => performance.now()); ${CLOCK}
+    flow.onUpdate('a', () => performance.now()); ${CLOCK}
+    flow.onUpdate('b', log, { validate: () => performance.now() }); ${CLOCK}
+    flow.query('a', () => performance.now());
+    await new Promise(() => performance.now()); ${CLOCK}
+    new Emitter(() => performance.now());
+    Promise(() => performance.now());
+    log(() => performance.now());
     await flow.map('a', order.lines, () => flow.uuid()); ${NESTED}
     await flow.child('a', () => flow.uuid(), { compensate: log });
     await flow.child('b', null, { compensate: () => flow.uuid() }); ${NESTED}
@@ -278,10 +279,10 @@ export const SYNTAX_CASES: Readonly<Record<string, string>> = {
     await flow.scope('a', async function () { await this.bank.check(); }.bind(order));
     const { bank } = order;
     await bank.check();
-    this[order.zone] = Date;
+    this[order.zone] = performance;
     this[order.calendar].now();`,
     `pay = async () => { await this.bank.charge(); }; ${SERVICE}`,
-    `const system = { start() { this.clock = Date; } };
+    `const system = { start() { this.clock = performance; } };
     const fixed = { read(flow: ExtendedFlow) { return this.clock.now(); } };`,
   ),
 
@@ -307,9 +308,9 @@ export const SYNTAX_CASES: Readonly<Record<string, string>> = {
     `const step = (work) => flow.step('a', work);
     await step(log);
     await step(() => flow.uuid()); ${NESTED}
-    await this.map(flow, () => Date.now());
-    await flow.step('a', () => flow.scope('b', () => Date.now())); ${NESTED}
-    await limit(() => flow.sleep('a', order.dueMs - Date.now())); ${CLOCK}`,
+    await this.map(flow, () => performance.now());
+    await flow.step('a', () => flow.scope('b', () => performance.now())); ${NESTED}
+    await limit(() => flow.sleep('a', order.dueMs - performance.now())); ${CLOCK}`,
     `map(flow, work) { return flow.step('a', work); }`,
     `function notify(flow: ExtendedFlow) { return fetch(flow.id); }
     export function announce(flow: ExtendedFlow) { return flow.step('a', () => notify(flow)); }`,
