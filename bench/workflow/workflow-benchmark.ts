@@ -47,7 +47,7 @@ export const workflowBenchmark: Benchmark = {
   prepare: preparePostgres,
   processes: 2,
   rounds: 3,
-  variants: [...PLACES.map(byPlace), guarded(), ...PLACES.flatMap((place) => ENTRIES.map((n) => replays(place, n)))],
+  variants: [...PLACES.map(byPlace), unguarded(), ...PLACES.flatMap((place) => ENTRIES.map((n) => replays(place, n)))],
 };
 
 function byPlace(place: PlaceName): Variant {
@@ -55,12 +55,12 @@ function byPlace(place: PlaceName): Variant {
   return { name: `activations, ${place}`, warmUpRounds: 1, baseline, measure: () => activations(place) };
 }
 
-function guarded(): Variant {
+function unguarded(): Variant {
   return {
-    name: 'activations, memory, determinismGuard',
+    name: 'activations, memory, determinismGuard off',
     warmUpRounds: 1,
     baseline: 'activations, memory',
-    measure: () => activations('memory', { determinismGuard: 'block' }),
+    measure: () => activations('memory', { determinismGuard: 'off' }),
   };
 }
 

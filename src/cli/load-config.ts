@@ -26,7 +26,9 @@ export function findConfig(host: ProcessHost, given: string | undefined): string
 }
 
 export async function loadConfig(host: ProcessHost, file: string): Promise<PulseworkConfig> {
-  const exported = (await importExports(host, file))['default'];
+  const { withGuardedGlobals } = await import('../system/global-guard.js');
+  // A module may keep a function, as in `const { randomUUID } = require('node:crypto')`, and call it in workflow code.
+  const exported = (await withGuardedGlobals(() => importExports(host, file)))['default'];
   if (exported === undefined) {
     throw new CliError(`${file} has no default export; add: export default defineConfig({ handlers })`, EXIT.usage);
   }

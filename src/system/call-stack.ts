@@ -1,12 +1,15 @@
 // Reads V8's structured stack frames. Applications, source map tools and error reporters change the text of a stack
 // trace, so no decision may depend on it.
 
+/** The function above which the stack of the application begins. */
+export type StackBoundary = (...args: never[]) => unknown;
+
 export interface CapturedStack {
   readonly stack?: unknown;
 }
 
 /** Captures the callers of `callee`. V8 builds the frames only when they are read. */
-export function captureStack(depth: number, callee: ((...args: never[]) => unknown) | undefined): CapturedStack {
+export function captureStack(depth: number, callee: StackBoundary | undefined): CapturedStack {
   const captured = {};
   const limit = Error.stackTraceLimit;
   Reflect.set(Error, 'stackTraceLimit', depth);

@@ -1,17 +1,15 @@
-// Reports `new Date()` and `Date()` in workflow code, which takes a proxy in place of `Date`.
+// Reports `new Date()` and `Date()` in the constructor of a workflow class, which takes a proxy in place of `Date`.
 //
 // Libraries such as TypeORM compare `Date` with a type that they kept when they were loaded, so all other code must see
 // the original. Fake timers need `Date` to be a plain value. The getter that returns the proxy therefore exists only
-// while a callback in the async context of a workflow runs.
+// while a callback in the async context of a probe runs.
 import { createHook } from 'node:async_hooks';
-
-/** The function above which the stack of the application begins. */
-export type StackBoundary = (...args: never[]) => unknown;
+import type { StackBoundary } from './call-stack.js';
 
 export interface DateGuardHost {
-  isInWorkflowContext(): boolean;
-  /** Whether the code that has called `boundary` is workflow code. */
-  isWorkflowCode(boundary: StackBoundary): boolean;
+  isInProbe(): boolean;
+  /** Whether the code that has called `boundary` belongs to the probed class. */
+  isProbedCode(boundary: StackBoundary): boolean;
   report(expression: string, boundary: StackBoundary): void;
 }
 
@@ -32,13 +30,13 @@ export class DateGuard {
   constructor(host: DateGuardHost) {
     this.#host = host;
     const proxy = createReportingProxy(this.#original, host);
-    const getDate = (): DateConstructor => (host.isWorkflowCode(getDate) ? proxy : this.#original);
+    const getDate = (): DateConstructor => (host.isProbedCode(getDate) ? proxy : this.#original);
     this.#getDate = getDate;
   }
 
   /** Call after a change of the async context that no hook announces. */
   run<T>(code: () => T): T {
-    // The hook slows every promise, and needs promise hooks, so a process that runs no workflow code has none.
+    // The hook slows every promise, and needs promise hooks, so a process without workflow classes has none.
     if (!this.#hasHook) this.#hook.enable();
     this.#hasHook = true;
     this.#enter();
@@ -57,7 +55,7 @@ export class DateGuard {
 
   #enter(): void {
     this.#outerStates.push(this.#hasGetter);
-    this.#setGetter(this.#host.isInWorkflowContext());
+    this.#setGetter(this.#host.isInProbe());
   }
 
   #leave(): void {

@@ -79,6 +79,6 @@ it('each marker has the format with which it is stored', () => {
     6: ['freedMapSlot', 'settlingAfterStop'],
     7: ['newRun', 'repeatedRemoteRequest'],
     8: ['sagaRules', 'movedScopeDeadline', 'correctedValue', 'returnedMessages', 'sendableKeys'],
-    9: ['pointOfNoReturn', 'doubtRules'],
+    9: ['pointOfNoReturn', 'doubtRules', 'workflowClock', 'temporalValue'],
   });
 });

@@ -14,8 +14,8 @@ Run \`${manager.name} run check\` and \`${manager.test}\` after each change.
 A workflow's code is replayed from its history, and the replay skips finished steps.
 
 - Do all I/O, and call services, inside \`flow.step\`. Outside a step, await only \`flow\`.
-- Use \`flow.now()\`, \`flow.uuid()\`, \`flow.random()\` and \`flow.sleep()\` in place of the
-  system's clock, random values and timers.
+- Outside a step, the clock shows \`flow.now()\`, and a random value or a timer blocks the run.
+  Use \`flow.uuid()\`, \`flow.random()\` and \`flow.sleep()\`. Generate a secret inside a step.
 - Read settings, feature flags and state in the process, such as a cache or a variable of
   a module, inside a step. A strict test does not reset that state.
 - Return a step's result as plain data. A step must not change a variable or field

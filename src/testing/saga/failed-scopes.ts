@@ -3,6 +3,7 @@ import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/hand
 import { consoleLogger } from '../../system/console-logger.js';
 import { systemGlobalGuard } from '../../system/global-guard.js';
 import { waitForRealEventLoopTurn } from '../../system/real-event-loop.js';
+import { createCallJudges } from '../../workflow/define/determinism.js';
 import { instantiateWorkflows, type UninstantiatedWorkflow } from '../../workflow/define/workflow-plans.js';
 import type { CancellationScope } from '../../workflow/replay/cancellation-scope.js';
 import { replaySnapshot } from '../../workflow/worker/dry-replay.js';
@@ -25,7 +26,9 @@ export async function findFailedScopes(
     promiseScope: systemGlobalGuard.createPromiseScope,
     logger: consoleLogger({ level: 'silent' }),
   };
-  const instances = await instantiateWorkflows(definitions, normalizeResolver(resolve));
+  // The code must see the time of its run, which has passed the guard already.
+  const instances = await instantiateWorkflows(definitions, normalizeResolver(resolve), createCallJudges('warn'));
+  const uninstallGuard = systemGlobalGuard.install();
   try {
     for (const run of finished) {
       const { record, journal } = run;
@@ -42,6 +45,7 @@ export async function findFailedScopes(
       found.set(run, scopes);
     }
   } finally {
+    uninstallGuard();
     await instances.close();
   }
   return found;

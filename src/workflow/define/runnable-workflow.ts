@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
 import { formatValidationIssues } from '../../runtime/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
-import type { RunWithDeterminismGuard } from './determinism.js';
+import type { JudgeCall } from './determinism.js';
 import { findDroppedGetter } from './dropped-getters.js';
 import { findLostGetters } from './lost-getters.js';
 import { fromStoredValue, toStoredValue } from './plain-value.js';
@@ -19,7 +19,7 @@ export interface RunnableWorkflow extends DeclaredWorkflow {
   /** Returns the method for one execution. A class is resolved on each call. */
   readonly method: () => Promise<WorkflowMethod<never, unknown>>;
   /** Undefined if the determinism guard is off. */
-  readonly watch?: RunWithDeterminismGuard | undefined;
+  readonly judgeCall?: JudgeCall | undefined;
 }
 
 export function findVersion<W extends DeclaredWorkflow>(

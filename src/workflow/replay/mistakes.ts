@@ -6,6 +6,7 @@ import { isError, toError } from '../../core/base/errors.js';
 import { findRefusedValue } from '../../core/base/refused-value.js';
 import type { CommandEntry, JournalEntry } from '../../core/records/workflow-journal.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
+import { findMisplacedOutcomeProblem } from '../define/misplaced-outcomes.js';
 import {
   isOperationFailure,
   isProgrammingError,
@@ -69,6 +70,12 @@ export class Mistakes {
     const errors = errorsIn(thrown);
     const bug = errors.find((error) => isProgrammingError(error) || findRefusedValue(error) !== undefined);
     return bug === undefined ? this.#blockOnRejectedValues(errors) : this.block(workflowMethodError(toError(bug)));
+  }
+
+  /** Call for a result in which nothing would read an outcome. @param subject the code that has returned it */
+  blockOnReturned(subject: string, value: unknown): void {
+    const problem = findMisplacedOutcomeProblem(subject, value);
+    if (problem !== undefined) this.block(problem);
   }
 
   /** Call before a run completes or continues as new. @returns whether it blocked */

@@ -3,12 +3,17 @@
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
 import { currentAsyncContext } from './scopes.js';
 
+interface HandlerHost {
+  readonly promises: PromiseScope;
+  readonly mistakes: { blockOnReturned(subject: string, value: unknown): void };
+}
+
 export class SignalHandlers {
   readonly handlers: Map<string, (payload: unknown) => unknown> = new Map();
-  readonly #host: { readonly promises: PromiseScope };
+  readonly #host: HandlerHost;
   readonly #running: Set<{ readonly name: string }> = new Set();
 
-  constructor(host: { readonly promises: PromiseScope }) {
+  constructor(host: HandlerHost) {
     this.#host = host;
   }
 
@@ -34,7 +39,9 @@ export class SignalHandlers {
     const context = { ...currentAsyncContext(promises), signalCall };
     this.#running.add(signalCall);
     try {
-      onResult(await promises.withContext(context, () => this.handlers.get(name)?.(payload)));
+      const result = await promises.withContext(context, () => this.handlers.get(name)?.(payload));
+      this.#host.mistakes.blockOnReturned(`the handler of signal ${JSON.stringify(name)}`, result);
+      onResult(result);
     } catch (error) {
       onError(error);
     } finally {

@@ -70,8 +70,7 @@ const recordOf = async (fleet: TestFleet) => (await fleet.workflows.list({ name:
 describe('waiting runs', () => {
   const buggy = (flow: ExtendedFlow) =>
     steps('scan', 'pack')(flow).then(() => (undefined as never as { id: string }).id);
-  const timing = running(ship((flow) => (Date.now(), steps('scan', 'pack')(flow))));
-  const guarded = { workflows: { ...timing.workflows, determinismGuard: 'block' as const } };
+  const drawing = running(ship((flow) => (Math.random(), steps('scan', 'pack')(flow))));
   const UNSAFE: [string, FleetRelease, RegExp, 'blocked' | 'running', FleetRelease?][] = [
     ['a renamed step', running(ship(steps('extract', 'pack'))), /would block.*"scan".*"extract"/, 'blocked'],
     ['an added step', running(ship(steps('check', 'scan', 'pack'))), /would block/, 'blocked'],
@@ -79,7 +78,7 @@ describe('waiting runs', () => {
     ['reordered steps', running(ship(steps('pack', 'scan'))), /would block/, 'blocked'],
     ['a sleep in place of a step', running(ship((flow) => flow.sleep('scan', 1))), /would block/, 'blocked'],
     ['a bug in the finished part', running(ship(buggy)), /would block/, 'blocked'],
-    ['a call of Date.now()', guarded, /Date.now/, 'blocked'],
+    ['a call of Math.random()', drawing, /Math.random/, 'blocked'],
     ['an undeclared patch', running(ship(patched, { patches: {} })), /is not declared/, 'blocked'],
     [
       'a patch that is retired too early',

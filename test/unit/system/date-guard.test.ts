@@ -5,12 +5,12 @@ import { runInNewContext } from 'node:vm';
 import { transformSync } from 'esbuild';
 import { expect, it } from 'vitest';
 
-it('fake timers can replace Date in a vm context after workflow code has run there', () => {
+it('fake timers can replace Date in a vm context after a workflow class has been probed there', () => {
   const source = readFileSync(new URL('../../../src/system/date-guard.ts', import.meta.url), 'utf8');
   const { code } = transformSync(source, { loader: 'ts', format: 'cjs' });
   const program = `${code}
     const original = Date;
-    const guard = new DateGuard({ isInWorkflowContext: () => true, isWorkflowCode: () => true, report() {} });
+    const guard = new DateGuard({ isInProbe: () => true, isProbedCode: () => true, report() {} });
     const isGuarded = guard.run(() => Date !== original);
     guard.close();
     const isRestored = Date === original;

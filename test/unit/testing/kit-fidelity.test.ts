@@ -1,8 +1,8 @@
 // The test kits answer every call, and report what a real worker would.
 import { hours, minutes, topic } from 'pulsework';
-import { testRuntime, testWorkflow } from 'pulsework/testing';
+import { testFleet, testRuntime, testWorkflow } from 'pulsework/testing';
 import { Workflow, defineWorkflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running } from '../../stories/support/story.js';
 
@@ -102,15 +102,29 @@ describe('a non-deterministic call while a workflow class is constructed', () =>
     expect(await test.describe(workflow, 'a')).toMatchObject({ status });
   });
 
-  it('only warns on a worker, so that an upgrade blocks no run', async () => {
-    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-    await using kit = await testRuntime({
-      logger,
-      workflows: { ...running(OwnField).workflows, determinismGuard: 'block' },
+  it('blocks the runs of a worker too, until the field is set in run()', async () => {
+    @Workflow('own', options)
+    class Corrected extends Sleeper {
+      created: Date | undefined;
+      override run(flow: ExtendedFlow) {
+        this.created = new Date();
+        return super.run(flow);
+      }
+    }
+    await using fleet = await testFleet(running(OwnField), { workers: 1 });
+    await fleet.workflows.start(OwnField, START);
+    await fleet.settled();
+    expect(await fleet.workflows.describe('own', 'a')).toMatchObject({
+      status: 'blocked',
+      error: {
+        message: expect.stringMatching(
+          /new Date\(\) \(kit-fidelity\.test\.ts:\d+\).*set the field in run\(\)/,
+        ) as string,
+      },
     });
-    const handle = await kit.workflows.start(OwnField, START);
-    await kit.advanceBy(hours(2));
-    expect(await handle.describe()).toMatchObject({ status: 'completed' });
-    expect(JSON.stringify(logger.warn.mock.calls)).toContain('new Date()');
+
+    await fleet.deploy(running(Corrected));
+    await fleet.advanceBy(hours(2));
+    expect(await fleet.workflows.describe('own', 'a')).toMatchObject({ status: 'completed' });
   });
 });

@@ -1,8 +1,9 @@
-// The determinism guard reports nondeterministic calls in workflow code, and no others.
+// While workflow code runs, the clock shows `flow.now()`, and a random value, a timer or a `fetch` blocks the run.
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { Runtime, consoleLogger, minutes } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { replayHistory, testWorkflow } from 'pulsework/testing';
+import { replayHistory, testRuntime, testWorkflow } from 'pulsework/testing';
 import {
   Workflows,
   defineWorkflow,
@@ -10,8 +11,11 @@ import {
   type ExtendedFlow,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { ClientOnlyWorkflows } from '../../../src/operations/client-only-workflows.js';
+import { running, startFleet } from '../../stories/support/story.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 
 const job = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
   defineWorkflow({ name: 'job', version: 1, input: z.null(), run: (flow) => run(flow) });
@@ -19,15 +23,15 @@ const START = { id: '1', input: null };
 const originalNow = Date.now;
 
 const USES: readonly [string, (flow: ExtendedFlow) => unknown, string][] = [
-  ['the current time', () => Date.now(), 'the workflow code called Date.now() (determinism-guard.test.ts:'],
-  ['a new Date', () => new Date().toISOString(), 'use new Date(flow.now())'],
+  ['a stopwatch', () => performance.now(), 'the workflow code called performance.now() (determinism-guard.test.ts:'],
+  ['a request', () => fetch('data:,').then(({ ok }) => ok), 'use flow.step() for external calls'],
   ['a random number', () => Math.random(), 'which is not deterministic on replay; use flow.random()'],
-  ['a random id', () => randomUUID(), 'use flow.random() or flow.uuid()'],
-  ['a timer', () => void setTimeout(() => undefined, 1), 'use flow.sleep()'],
+  ['a random id', () => randomUUID(), 'use flow.uuid(), or a step if the value must be secret'],
+  ['a timer', () => void setTimeout(() => undefined, 1), 'use flow.sleep(); if a logger made the call, use flow.log'],
 ];
 
 it.each(USES)(
-  'using %s in workflow code blocks the workflow in tests, before or after a wait',
+  'using %s in workflow code blocks the workflow before or after a wait, until the call moves into a step',
   async (_, use, says) => {
     const atStart = job(async (flow) => flow.step('work', () => use(flow)));
     const outside = job(async (flow) => {
@@ -38,6 +42,10 @@ it.each(USES)(
       await flow.sleep('nap', minutes(1));
       use(flow);
       return flow.step('work', () => 1);
+    });
+    const corrected = job(async (flow) => {
+      await flow.sleep('nap', minutes(1));
+      return flow.step('work', () => use(flow));
     });
     const blocked = {
       status: 'blocked',
@@ -50,12 +58,78 @@ it.each(USES)(
 
       expect(await test.describe(wrong, '1')).toMatchObject(blocked);
       expect(test.steps).toEqual([]);
+      await test.restart([wrong === outside ? atStart : corrected]);
+      expect(await test.ended(wrong, '1')).toMatchObject({ status: 'completed' });
     }
     await using right = await testWorkflow(atStart);
     await right.start(atStart, START);
     expect(await right.ended(atStart, '1')).toMatchObject({ status: 'completed' });
   },
 );
+
+it('the clock shows flow.now() in the method and in a signal handler, and a query sees the same values', async () => {
+  const stamped = job(async (flow) => {
+    const times = [Date.now()];
+    flow.query('times', () => times);
+    flow.onSignal('stamp', () => times.push(new Date().getTime()));
+    await flow.sleep('nap', minutes(10));
+    return times;
+  });
+  const fleet = await startFleet(running(stamped), { workers: 1 });
+  const startMs = fleet.clock.now();
+  await fleet.workflows.start(stamped, START);
+  await fleet.advanceBy(minutes(1));
+  await fleet.workflows.signal(stamped, '1', 'stamp', null);
+  await fleet.restart();
+
+  const times = [startMs, startMs + minutes(1)];
+  expect(await fleet.workflows.query(stamped, '1', 'times')).toEqual(times);
+  expect(await fleet.workflows.handle(stamped, '1').result()).toEqual(times);
+});
+
+it('a query of a process that runs no workflow sees the times of the run', async () => {
+  const stamped = job(async (flow) => {
+    const startMs = Date.now();
+    flow.query('start', () => startMs);
+    await flow.signal('never');
+  });
+  const store = memoryWorkflowStore();
+  const shared = storeWith(store, { name: 'shared', close: async () => undefined });
+  await using kit = await testRuntime({ ...running(stamped), workflowStore: shared });
+  await kit.workflows.start(stamped, START);
+  await kit.settled();
+  const startMs = kit.clock.now();
+  await kit.close();
+
+  const runtime = await Runtime.start({
+    transport: embedded(),
+    handlers: [],
+    logger: consoleLogger({ level: 'silent' }),
+  });
+  onTestFinished(async () => void (await runtime.close()));
+  const client = await ClientOnlyWorkflows.open({ runtime, store: shared, definitions: [stamped] });
+
+  expect(await client.query(stamped, '1', 'start')).toBe(startMs);
+  expect(Date.now).toBe(originalNow);
+});
+
+it("a step's listener can use fetch when the workflow is cancelled", async () => {
+  const requests: Promise<string>[] = [];
+  const upload = job((flow) =>
+    flow.step('upload', () => {
+      flow.cancelled.addEventListener('abort', () =>
+        requests.push(fetch('data:,stop').then((answer) => answer.text())),
+      );
+      return once(flow.cancelled, 'abort').then(() => 'stopped');
+    }),
+  );
+  await using test = await testWorkflow(upload);
+  await test.start(upload, START);
+  await test.cancel(upload, '1');
+
+  expect(await test.ended(upload, '1')).toMatchObject({ status: 'cancelled' });
+  expect(await Promise.all(requests)).toEqual(['stop']);
+});
 
 it('the determinism guard allows Date.now() and Math.random() in steps, compensations and queries', async () => {
   const free = job(async (flow) => {
@@ -73,18 +147,18 @@ it('the determinism guard allows Date.now() and Math.random() in steps, compensa
   expect(await test.query(free, '1', 'now')).toBeGreaterThan(0);
 });
 
-it('replayHistory detects Date.now() even when it does not change the journal', async () => {
+it('replayHistory detects Math.random() even when it does not change the journal', async () => {
   const right = job((flow) => flow.step('work', () => 1));
-  const wrong = job((flow) => (Date.now(), flow.step('work', () => 1)));
+  const wrong = job((flow) => (Math.random(), flow.step('work', () => 1)));
   await using test = await testWorkflow(right);
   await test.start(right, START);
   const history = await test.history(right, '1');
 
-  await expect(replayHistory(wrong, history)).rejects.toThrow(/the workflow code called Date\.now\(\)/);
+  await expect(replayHistory(wrong, history)).rejects.toThrow(/the workflow code called Math\.random\(\)/);
 });
 
 it('the determinism guard can be turned off, and restores the globals after a kill or close', async () => {
-  const wrong = job(async () => Date.now());
+  const wrong = job(async () => Math.random());
   const free = await testWorkflow(wrong, { determinismGuard: 'off' });
   await free.start(wrong, START);
   expect(await free.ended(wrong, '1')).toMatchObject({ status: 'completed' });
@@ -113,12 +187,20 @@ async function ended(
   return lines;
 }
 
-it('the determinism guard is off outside tests, and in warn mode warns once per call site', async () => {
-  const run = async (flow: ExtendedFlow): Promise<unknown> => (Date.now(), Date.now(), flow.step('work', () => 1));
+it('a worker blocks by default, and in warn mode warns once per call site and keeps the clock', async () => {
+  const run = async (flow: ExtendedFlow): Promise<unknown> => {
+    for (let count = 0; count < 2; count++) Math.random();
+    if (Date.now() !== flow.now()) throw flow.failure('the clock shows another time');
+    return flow.step('work', () => 1);
+  };
+  await using kit = await testRuntime(running(job(run)));
+  const handle = await kit.workflows.start('job', START);
+  await kit.settled();
+  expect(await handle.describe()).toMatchObject({ status: 'blocked' });
+  await kit.close();
 
-  expect(await ended(run, undefined)).toEqual([]);
   expect(await ended(run, 'warn')).toEqual([
-    expect.stringContaining('the workflow code called Date.now() (determinism-guard.test.ts:') as string,
+    expect.stringContaining('the workflow code called Math.random() (determinism-guard.test.ts:') as string,
   ]);
   expect(Date.now).toBe(originalNow);
 });
@@ -130,7 +212,7 @@ it('a failed start restores the globals that the determinism guard patched', asy
     logger: consoleLogger({ level: 'silent' }),
   });
   const options = { runtime, store: memoryWorkflowStore(), definitions: [job(async () => 1)] };
-  await Workflows.start(options);
+  await Workflows.start({ ...options, determinismGuard: 'off' });
   const second = Workflows.start({ ...options, store: memoryWorkflowStore(), determinismGuard: 'warn' });
 
   await expect(second).rejects.toThrow(/names must be unique/);

@@ -2,7 +2,6 @@
 import { minutes, seconds } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow, type WorkflowOptions } from 'pulsework/workflow';
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -46,8 +45,7 @@ const CHANGES: readonly [string, (flow: ExtendedFlow) => Promise<unknown>, strin
   [
     'an await of a non-flow promise',
     async (flow) => {
-      // The timer must not fire during the replay, even if the process stalls.
-      await delay(minutes(60), undefined, { ref: false });
+      await new Promise(() => undefined);
       await flow.step('charge', () => 1);
     },
     'the workflow method is awaiting a non-flow promise',
