@@ -192,7 +192,7 @@ it('dev reports nothing at its first start, when the store has no tables yet', a
   expect(output.stdout).not.toMatch(/^(unchecked|error|warning) /m);
 });
 
-it('dev warns of a non-deterministic call in workflow code', async () => {
+it('dev blocks a run whose code makes a non-deterministic call', async () => {
   const { save, start } = await createProject(['a']);
   save(configText('scan', 'Math.random()'));
   const { output } = start(['dev', '--memory', '--port', '0', '--no-dashboard']);

@@ -98,16 +98,16 @@ test("the tutorial project's strict tests fail on mistakes in an imported helper
   onTestFinished(() => rmSync(helpers));
   writeFileSync(
     helpers,
-    `export const today = () => new Date().toDateString();
+    `export const pickDock = () => Math.ceil(Math.random() * 4);
      export const addLabel = (parcel: { label?: string }) => void (parcel.label = 'A');`,
   );
   const testWith = (code: string): Promise<string> => {
     const body = correct.replace("return flow.step('ship'", `${code}; return flow.step('ship'`);
-    writeFileSync(path, `import { addLabel, today } from './labels.js';\n${body}`);
+    writeFileSync(path, `import { addLabel, pickDock } from './labels.js';\n${body}`);
     return run(project, 'npm', 'test');
   };
 
-  await expect(testWith('const day = today()')).rejects.toThrow(/called new Date\(\).*use new Date\(flow\.now/);
+  await expect(testWith('const dock = pickDock()')).rejects.toThrow(/called Math\.random\(\).*use flow\.random/);
   await expect(
     testWith(`const parcel = {}; await flow.step('label', () => addLabel(parcel));
       if (!('label' in parcel)) throw flow.failure('the label is lost')`),

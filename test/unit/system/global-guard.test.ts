@@ -41,8 +41,10 @@ async function turnOf<T>(code: () => T): Promise<{ result: Awaited<T>; calls: No
 }
 
 /** Compiles a function as a part of an installed package. */
-function inPackage<F = () => unknown>(name: string, source: string): F {
-  return runInThisContext(source, { filename: `/app/node_modules/${name}/index.js` }) as F;
+function inPackage(name: string, source: string): (...args: unknown[]) => unknown {
+  return runInThisContext(source, { filename: `/app/node_modules/${name}/index.js` }) as (
+    ...args: unknown[]
+  ) => unknown;
 }
 
 const UTC_TIME = new Intl.DateTimeFormat('en-GB', { timeZone: 'UTC', timeStyle: 'medium' });
@@ -131,11 +133,10 @@ it("a library may use timers and Math.random(), but its secure random value is r
 
 const useRealWorld = (): number => (crypto.randomUUID(), Math.random(), Date.now());
 const CALL_BACK = '(callback) => [callback()][0]';
-type CallBack = (callback: () => number) => number;
 
 it.each<[string, () => unknown]>([
   ['a logger', inPackage('pino', '() => (crypto.randomUUID(), Date.now())')],
-  ["a logger's callback", () => inPackage<CallBack>('winston', CALL_BACK)(useRealWorld)],
+  ["a logger's callback", () => inPackage('winston', CALL_BACK)(useRealWorld)],
   ['a tracer', inPackage('@opentelemetry/sdk-trace', '() => (crypto.randomUUID(), Date.now())')],
   [
     "an emitter's listener",
@@ -163,7 +164,7 @@ it.each<[string, () => unknown]>([
 });
 
 it("workflow code inside a tracer's span stays guarded", async () => {
-  const { result, calls } = await turnOf(() => inPackage<CallBack>('@opentelemetry/api', CALL_BACK)(useRealWorld));
+  const { result, calls } = await turnOf(() => inPackage('@opentelemetry/api', CALL_BACK)(useRealWorld));
 
   expect(result).toBe(WORKFLOW_MS);
   expect(calls).toHaveLength(2);
@@ -209,7 +210,16 @@ function now(): unknown[] {
   const ofCrypto = (Object(crypto) as { readonly randomUUID: unknown }).randomUUID;
   const { format } = Object.getOwnPropertyDescriptors(Intl.DateTimeFormat.prototype);
   const ofIntl = Reflect.get(format, 'get') as unknown;
-  return [Date.now, Math.random, setTimeout, ofCrypto, nodeCrypto.randomBytes, fetch, process.hrtime.bigint, ofIntl];
+  return [
+    Date.now,
+    Math.random,
+    setTimeout,
+    ofCrypto,
+    nodeCrypto.randomBytes,
+    fetch,
+    Reflect.get(process.hrtime, 'bigint'),
+    ofIntl,
+  ];
 }
 
 it('the nondeterminism guard restores the patched globals only when its last user releases it', () => {
@@ -278,7 +288,7 @@ it('work that workflow code has started sees the real world once the turn is ove
 });
 
 it('workflow code can pass Date to a library that compares it with Date', async () => {
-  const isDateType = inPackage<(type: unknown) => boolean>('types', '(type) => type === Date');
+  const isDateType = inPackage('types', '(type) => type === Date');
 
   const { result } = await turnOf(() => [isDateType(Date), isDateType(new Date(0).constructor)]);
 

@@ -84,6 +84,7 @@ test('a schema hands over constants and services, and keeps the fields of a serv
       defineWorkflow({
         ...job,
         input: z.object({ plan: z.string().transform(() => pro), via: z.string().transform(() => gateway) }),
+        waive: ['no-mutation-in-step'],
         async run(flow, { plan, via }) {
           await flow.step('charge', () => ++via.calls);
           await flow.signal('done');

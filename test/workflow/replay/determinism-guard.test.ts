@@ -106,7 +106,7 @@ it('a query of a process that runs no workflow sees the times of the run', async
     handlers: [],
     logger: consoleLogger({ level: 'silent' }),
   });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(() => runtime.close().then(() => undefined));
   const client = await ClientOnlyWorkflows.open({ runtime, store: shared, definitions: [stamped] });
 
   expect(await client.query(stamped, '1', 'start')).toBe(startMs);

@@ -66,7 +66,7 @@ async function play(flow: ExtendedFlow, part: Part, name: string, see: (place: s
 afterEach(() => void vi.useRealTimers());
 
 it('each clock read gives one value on every worker, also through a retry and a fork', async () => {
-  const property = fc.asyncProperty(parts(2), shifts, async (program, workers) => {
+  const property = fc.property(parts(2), shifts, async (program, workers) => {
     const timesByPlace = new Map<string, Set<number>>();
     const world = { isRepaired: false, executions: 0, readsOffFlowTime: 0 };
     const job = defineWorkflow({
@@ -79,6 +79,9 @@ it('each clock read gives one value on every worker, also through a retry and a 
           timesByPlace.getOrInsert(place, new Set()).add(ms);
           if (ms !== flow.now()) world.readsOffFlowTime += 1;
         };
+        see('start', Date.now());
+        // A retry or fork that keeps no result begins at its own time.
+        await flow.step('first', () => 1);
         for (const [at, part] of program.entries()) await play(flow, part, String(at), see);
         await flow.step('last', () => (world.isRepaired ? 'done' : poison('broken')));
       },

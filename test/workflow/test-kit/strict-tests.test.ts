@@ -1,4 +1,4 @@
-// The option `strict` of the three test kits, and their warnings without it.
+// The option `strict` of the three test kits, and what they do without it.
 import { randomUUID } from 'node:crypto';
 import { minutes, poison, retryAfter, seconds, topic } from 'pulsework';
 import { testFleet, testRuntime, testWorkflow } from 'pulsework/testing';
@@ -7,15 +7,16 @@ import {
   defineWorkflow,
   memoryWorkflowStore,
   type ExtendedFlow,
+  type WorkflowOptions,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 
 type Definition = WorkflowsOptions['definitions'][number];
 
-const order = (run: (flow: ExtendedFlow) => Promise<unknown>) =>
-  defineWorkflow({ name: 'order', version: 1, input: z.null(), patches: { current: ['discount'] }, run });
+const order = (run: (flow: ExtendedFlow) => Promise<unknown>, options: Pick<WorkflowOptions, 'waive'> = {}) =>
+  defineWorkflow({ name: 'order', version: 1, input: z.null(), patches: { current: ['discount'] }, ...options, run });
 const configOf = (definition: Definition) => ({
   workflows: { store: memoryWorkflowStore(), definitions: [definition] },
 });
@@ -47,11 +48,14 @@ describe.each(Object.entries(KITS))('%s', (_, open) => {
   });
 
   it('loses a value that a step has set only in a strict test, also after the last step', async () => {
-    const checkout = order(async (flow) => {
-      let cents = 0;
-      await flow.step('price', () => void (cents = 4200));
-      return cents;
-    });
+    const checkout = order(
+      async (flow) => {
+        let cents = 0;
+        await flow.step('price', () => void (cents = 4200));
+        return cents;
+      },
+      { waive: ['no-mutation-in-step'] },
+    );
 
     expect(await run(checkout, false)).toMatchObject({ result: 4200 });
     expect(await run(checkout, true)).toMatchObject({ result: 0 });
@@ -133,19 +137,16 @@ describe.each(Object.entries(KITS))('%s', (_, open) => {
 });
 
 describe.each(['testRuntime', 'testFleet'] as const)('%s', (name) => {
-  it('emits one process warning for a non-deterministic call, and logs nothing', async () => {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-    onTestFinished(() => emitWarning.mockRestore());
-    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-    await using kit = await { testRuntime, testFleet }[name]({ ...configOf(randomPayment), logger });
-    logger.warn.mockClear();
+  it('blocks a run on a non-deterministic call, as a worker does', async () => {
+    await using kit = await KITS[name](randomPayment, false);
 
-    for (const id of ['A-1', 'A-2']) await kit.workflows.start('order', { id, input: null });
+    await kit.workflows.start('order', START);
     await kit.advanceBy(seconds(1));
 
-    expect(await kit.workflows.describe('order', 'A-2')).toMatchObject({ status: 'completed' });
-    expect(emitWarning.mock.calls).toEqual([[expect.stringMatching(/order: .*randomUUID/), 'PulseworkWarning']]);
-    expect(logger.warn).not.toHaveBeenCalled();
+    expect(await kit.workflows.describe('order', 'A-1')).toMatchObject({
+      status: 'blocked',
+      error: { message: expect.stringContaining('randomUUID') },
+    });
   });
 
   it("finds no message on an unused topic of a workflow's `publishes`", async () => {
