@@ -16,6 +16,7 @@ import {
   type ReflectMessage,
 } from '@bufbuild/protobuf/reflect';
 import { FeatureSet_FieldPresence, type DescriptorProto, type FieldDescriptorProto } from '@bufbuild/protobuf/wkt';
+import { isExactTime } from '../core/base/temporal.js';
 import { withFieldNameInErrors, isUnchanged, findOriginalItemIndexes } from './edits.js';
 import { parseIsoTime } from './iso-time.js';
 import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
@@ -56,6 +57,8 @@ export function parseMessage(type: DescMessage, value: unknown, registry: Regist
  */
 function toJsonMappingValue(name: string, given: unknown, converted: unknown): unknown {
   if (given instanceof Date && converted === null) throw new TypeError(`${name || 'it'} must be a valid time`);
+  // A timestamp has no place for the zone and the calendar, which follow it in brackets.
+  if (isExactTime(given)) return String(converted).replace(/\[.*/, '');
   if (isNonEmptyMapOrSet(converted)) throw new TypeError(`${name || 'it'} must be a plain object or an array`);
   const value = typeof given === 'bigint' ? given : converted;
   // The JSON mapping has strings for these.

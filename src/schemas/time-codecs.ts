@@ -1,4 +1,5 @@
 // Pulsar's date and time schemas, for `autoCodec`. A value that is out of JavaScript's range stays bytes.
+import { isExactTime } from '../core/base/temporal.js';
 import { asBuffer, isInDateRange, toTimestamp } from './scalar-values.js';
 import { createSchemaCodec, type SchemaCodec } from './schema-codec.js';
 
@@ -91,6 +92,7 @@ export const TIME_CODECS: readonly SchemaCodec[] = Object.entries(TIME_ENCODINGS
 });
 
 function toNanos(value: unknown): bigint | undefined {
+  if (isExactTime(value)) return value.epochNanoseconds;
   const epochMs = toTimestamp(value);
   const belowMs = typeof value === 'string' ? (/\.\d{3}(\d{1,6})/.exec(value)?.[1] ?? '') : '';
   return epochMs === undefined ? undefined : epochMs * 1_000_000n + BigInt(belowMs.padEnd(6, '0'));

@@ -10,4 +10,8 @@ export interface UpgradeStep {
 
 export type BreakKind = 'sample' | 'example' | 'export' | 'name' | 'flag';
 
-export const UPGRADE_STEPS: readonly UpgradeStep[] = [{ heading: 'Transactions', breaks: ['name guardTransactions'] }];
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  { heading: 'Workflow code', breaks: ['sample docs/guides/testing-workflows/1.ts'] },
+  { heading: 'Sagas', breaks: ['name nothingToUndo'] },
+  { heading: 'Transactions', breaks: ['name guardTransactions'] },
+];

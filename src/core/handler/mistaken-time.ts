@@ -2,6 +2,7 @@
 import { ConfigurationError } from '../base/errors.js';
 import { days } from '../base/options.js';
 import { markRefusedValue } from '../base/refused-value.js';
+import { toDate, type PointInTime } from '../base/temporal.js';
 import type { Outcome } from '../outcome/outcome.js';
 
 /** Epoch seconds of the years 2001 to 2096. As milliseconds, they are in January and February 1970. */
@@ -20,11 +21,12 @@ interface WallClock {
 }
 
 /** Delays in milliseconds and dates, by the name of their parameter. */
-export type Times = Readonly<Record<string, number | Date | undefined>>;
+export type Times = Readonly<Record<string, number | PointInTime | undefined>>;
 
 /** Describes the first delay that is a timestamp, or the first date that was made from epoch seconds. */
 export function describeMistakenTimes(times: Times, nowMs: number): string | undefined {
-  for (const [parameter, time] of Object.entries(times)) {
+  for (const [parameter, given] of Object.entries(times)) {
+    const time = toDate(given);
     const mistake = typeof time === 'number' || time instanceof Date ? findMistake(time, nowMs) : undefined;
     if (mistake !== undefined) return `"${parameter}" ${mistake}`;
   }
