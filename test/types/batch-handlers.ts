@@ -14,6 +14,7 @@ import {
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { expectTypeOf } from 'vitest';
 import { orders, shipments, valibotShipment, zodOrder } from './topics.js';
+import { outcomeOfEach } from '../support/outcome-of-each.js';
 
 type Order = { id: string; cents: number };
 type Shipment = { parcel: string; sentAt: Date };
@@ -28,7 +29,7 @@ export const handlers: readonly HandlerDefinition[] = [
     batch: { maxMessages: 10 },
     handle: (deliveries) => {
       expectTypeOf(deliveries).toEqualTypeOf<readonly Delivery<Order>[]>();
-      return deliveries.map(({ payload }) => (payload.cents > 0 ? success() : poison('free')));
+      return new Map(deliveries.map((each) => [each, each.payload.cents > 0 ? success() : poison('free')]));
     },
   }),
   defineHandler({
@@ -47,7 +48,7 @@ export const handlers: readonly HandlerDefinition[] = [
     batch: {},
     handle: async (deliveries) => {
       expectTypeOf(deliveries).toEqualTypeOf<readonly Delivery<Shipment>[]>();
-      return deliveries.map(() => success());
+      return new Map(deliveries.map((each) => [each, success()]));
     },
   }),
   defineHandler({
@@ -72,12 +73,18 @@ export const handlers: readonly HandlerDefinition[] = [
 
 // One outcome for all, one each, now or later.
 defineHandler({ ...named, source: orders, batch, handle: () => success() });
-defineHandler({ ...named, source: orders, batch, handle: async () => [success(), retry()] });
-defineHandler({ ...named, source: orders, batch, handle: (all) => Promise.all(all.map(async () => success())) });
-defineHandler({ ...named, source: orders, batch, handle: (all) => (all.length > 9 ? success() : [success()]) });
+defineHandler({ ...named, source: orders, batch, handle: async (all) => outcomeOfEach(all, () => retry()) });
+defineHandler({
+  ...named,
+  source: orders,
+  batch,
+  handle: (all) => (all.length > 9 ? success() : outcomeOfEach(all, () => retry())),
+});
 defineHandler({ ...named, source: orders, batch, handle: (): Promise<BatchOutcome> => Promise.resolve(success()) });
 defineHandler({ ...named, source: orders, batch, handle: (_: readonly Delivery<{ id: string }>[]) => success() });
 
+// @ts-expect-error an array does not say whose outcomes it holds
+defineHandler({ ...named, source: orders, batch, handle: (all) => all.map(() => success()) });
 // @ts-expect-error one delivery, with `batch`
 defineHandler({ ...named, source: orders, batch, handle: (_: Delivery<Order>) => success() });
 // @ts-expect-error a list, without `batch`
@@ -108,8 +115,8 @@ defineHandler({ ...named, source: orders, batch: true, handle: () => success() }
 @Handler({ subscription: 'billing' })
 export class Taken {
   @Subscribe(orders, { batch: { maxMessages: 100, maxWaitMs: seconds(1) } })
-  async each(all: readonly Delivery<Order>[]): Promise<Outcome[]> {
-    return all.map(({ payload }) => (payload.cents > 0 ? success() : poison('free')));
+  async each(all: readonly Delivery<Order>[]): Promise<BatchOutcome> {
+    return outcomeOfEach(all, ({ payload }) => (payload.cents > 0 ? success() : poison('free')));
   }
   @Subscribe(orders, { batch: {} })
   oneForAll(_: readonly Delivery<Order>[]): Outcome {
@@ -117,7 +124,7 @@ export class Taken {
   }
   @Subscribe(orders, { batch: {} })
   oneOrEach(all: readonly Delivery<Order>[]) {
-    return all.length > 9 ? success() : all.map(() => retry());
+    return all.length > 9 ? success() : outcomeOfEach(all, () => retry());
   }
   @Subscribe('orders', { payload: zodOrder, batch: {} })
   nameWithSchema(_: readonly Delivery<Order>[]): Outcome {
@@ -148,6 +155,11 @@ export class Refused {
   @Subscribe(orders)
   listOfOutcomes(): Outcome[] {
     return [success()];
+  }
+  // @ts-expect-error an array does not say whose outcomes it holds
+  @Subscribe(orders, { batch: {} })
+  array(all: readonly Delivery<Order>[]): Outcome[] {
+    return all.map(() => success());
   }
   // @ts-expect-error another payload
   @Subscribe(orders, { batch: {} })
