@@ -71,6 +71,7 @@ function createJsonReader(root: AvroType, needsText: boolean): (bytes: Uint8Arra
   let hasDeferredParts = false;
   const reader: ValueBuilder = {
     ...JSON_READER,
+    checksSpelling: true,
     buildScalar(value, type) {
       keepsFractions ||= typeof value === 'number' && type.type === 'string';
       if (!isPassedThroughAsJson(type)) return JSON_READER.buildScalar(value, type);

@@ -79,6 +79,7 @@ const orders = topic('orders', { payload: Order });
 const onceBy = (key: (order: z.infer<typeof Order>) => string) => ({
   idempotent: idempotent(orders, {
     key: ({ payload }) => key(payload),
+    scope: 'orders',
     store: memoryIdempotencyStore(),
     ttlMs: hours(1),
   }),

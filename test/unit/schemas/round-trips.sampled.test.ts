@@ -1,9 +1,8 @@
 // For random validators, a handler receives what the validator returns for the published value.
 import { inspect } from 'node:util';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { avroCodec } from '../../../src/avro.js';
 import { jsonSchemaCodec } from '../../../src/schemas.js';
-import * as warnings from '../../../src/system/process-warning.js';
 import { sampleSize } from '../../support/sample.js';
 import { RandomValidators } from './random-validators.js';
 
@@ -25,8 +24,6 @@ it.each([
   ['Avro', avroCodec],
   ['JSON', jsonSchemaCodec],
 ])('the %s codec returns each value unchanged, or names the default that it cannot write', (format, createCodec) => {
-  const warn = vi.spyOn(warnings, 'emitWarningOnce').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
   const failures: string[] = [];
   for (let seed = 1, trips = 0; trips < sampleSize(2_000, 30_000) && failures.length < 10; seed++) {
     const validators = new RandomValidators(seed);
@@ -40,11 +37,9 @@ it.each([
     }
     for (const value of Array.from({ length: VALUES_PER_VALIDATOR }, sample)) {
       trips++;
-      warn.mockClear();
       try {
         const wanted = validator.parse(value);
         const got = validator.parse(codec.decode(codec.encode(value)));
-        if (validators.hasOneWayTransform && warn.mock.lastCall?.[0] === 'PULSEWORK_DEFAULT_NOT_WRITTEN') continue;
         if (!isSame(wanted, got, format === 'Avro')) throw new Error(inspect({ value, wanted, got }, { depth: 9 }));
       } catch (error) {
         if (validators.hasOneWayTransform && UNWRITABLE_DEFAULT.test(String(error))) continue;

@@ -1,5 +1,5 @@
 // A missing nullable field gets the default that its Zod validator would give it.
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { avroCodec } from '../../../src/avro.js';
 import { jsonSchemaCodec } from '../../../src/schemas.js';
@@ -201,18 +201,13 @@ it('a codec rejects a default that it cannot write with its path, and accepts an
   expect(() => codec.encode({ ...empty, copies: [undefined] })).toThrow(/^copies.0 must be set/);
 });
 
-it('a codec warns once for a default that its validator normalizes, with its path', () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  const language = z.string().toLowerCase().default('EN').nullable();
-  const codec = avroCodec(z.object({ buyer: z.object({ language }) }), { name: 'shop.Receipt' });
-  codec.encode({ buyer: { language: null } });
-  expect(warn).not.toHaveBeenCalled();
+it('a codec refuses a default that its validator would normalize, and writes a prefault', () => {
+  const language = z.string().toLowerCase();
+  const codecOf = (field: z.ZodType) =>
+    avroCodec(z.object({ buyer: z.object({ language: field }) }), { name: 'shop.Receipt' });
+  const refusing = codecOf(language.default('EN').nullable());
+  const writing = codecOf(language.prefault('EN').nullable());
 
-  codec.encode({ buyer: {} });
-  codec.encode({ buyer: {} });
-
-  expect(warn.mock.calls).toEqual([
-    [expect.stringContaining('payload.buyer.language in shop.Receipt'), { code: 'PULSEWORK_DEFAULT_NOT_WRITTEN' }],
-  ]);
+  expect(() => refusing.encode({ buyer: {} } as never)).toThrow(/^buyer.language must be set.*prefault/);
+  expect(writing.decode(writing.encode({ buyer: {} } as never))).toEqual({ buyer: { language: 'EN' } });
 });
