@@ -20,9 +20,11 @@ import { SqliteMetadataStore } from './stores/sqlite/broker/sqlite-metadata-stor
 import type { SqliteDatabase } from './stores/sqlite/database/sqlite-driver.js';
 import {
   resolveSqliteAttemptOptions,
+  resolveSqliteEffectsOptions,
   resolveSqliteUserDatabaseOptions,
   resolveSqliteTableOptions,
   type SqliteAttemptOptions,
+  type SqliteEffectsOptions,
   type SqliteUserDatabaseOptions,
   type SqliteTableOptions,
 } from './stores/sqlite/application/sqlite-table-options.js';
@@ -42,6 +44,7 @@ export type { SqliteIdempotencyStore } from './stores/sqlite/application/sqlite-
 export type { SqliteMetadataStoreOptions } from './stores/sqlite/broker/sqlite-metadata-options.js';
 export type {
   SqliteAttemptOptions,
+  SqliteEffectsOptions,
   SqliteUserDatabaseOptions,
   SqliteTableOptions,
 } from './stores/sqlite/application/sqlite-table-options.js';
@@ -127,20 +130,14 @@ export function sqliteOutbox(options: SqliteUserDatabaseOptions): SyncOutbox<Sql
  * with an open transaction. After a rollback, nothing that the attempt writes through `tx` is stored. Handlers run one
  * at a time, and commits are synced to disk.
  *
- * Write through `tx`, and use a dedicated connection: any other write on it joins the open transaction. Writes on
- * other connections wait.
+ * Write through `tx`. While a handler runs, a write on any other connection to the file waits or fails.
  * @throws ConfigurationError if an option is invalid or unknown.
+ * @example
+ * const store = sqliteEffects({ path: 'shop.db', driver: DatabaseSync });
  */
-export function sqliteEffects(options: SqliteUserDatabaseOptions): EffectStore<SqliteDatabase> {
-  const settings = resolveSqliteUserDatabaseOptions('sqliteEffects', options, systemClock);
-  const store = new SqliteEffectStore({
-    ...settings,
-    pathOrDatabase: options.database,
-    logger: consoleLogger(),
-    txOfRunningCaller,
-    isCallerFromTransaction,
-  });
-  return withVolatilityCheck(store, options);
+export function sqliteEffects(options: SqliteEffectsOptions): EffectStore<SqliteDatabase> {
+  const settings = resolveSqliteEffectsOptions(options, systemClock);
+  return new SqliteEffectStore({ ...settings, logger: consoleLogger(), txOfRunningCaller, isCallerFromTransaction });
 }
 
 /**

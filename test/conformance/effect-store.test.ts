@@ -28,7 +28,7 @@ async function sqlitePlace(driver: SqliteDatabaseClass): Promise<EffectPlace> {
   });
   database.exec('CREATE TABLE line (line TEXT)');
   const connection = toSqliteConnection(database);
-  const store = sqliteEffects({ database });
+  const store = sqliteEffects({ path: join(folder, 'service.db'), driver });
   await store.open();
   return {
     store,

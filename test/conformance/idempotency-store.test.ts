@@ -82,7 +82,7 @@ it.each(Object.entries(sqliteDrivers))(
     expect(readdirSync(folder)).toEqual([]);
 
     const database = new driver(join(folder, 'own.db'));
-    const store = sqliteEffects({ database });
+    const store = sqliteEffects({ path: join(folder, 'own.db'), driver });
     expect(await store.findRecorded?.(['k'], times)).toEqual([]);
     expect(toSqliteConnection(database).prepare('SELECT name FROM sqlite_schema').all()).toEqual([]);
     await store.open();

@@ -1,11 +1,12 @@
 // The `tx` of one attempt on the memory effect store. It follows the rules of the SQLite store: it cannot commit, a late
-// write is stored only if the attempt has committed, and a kept `tx` writes for the running handler or step.
+// write is stored only if the attempt has committed, and a kept `tx` throws in a later handler or step.
+import { keptTxError } from '../../ports/effect-errors.js';
 import { MemoryOutboxTransaction, type StoredOutboxRow } from './memory-outbox-store.js';
 
 export interface MemoryViewDependencies {
   readonly begin: () => MemoryOutboxTransaction;
-  /** The `tx` of the handler or step that makes the current call, while it is running. */
-  readonly txOfRunningCaller: () => object | undefined;
+  /** Whether the current call comes from a handler or step that began after the run of `tx` had ended. */
+  readonly isKeptByCaller: (tx: object) => boolean;
 }
 
 export class MemoryTransactionView extends MemoryOutboxTransaction {
@@ -19,24 +20,20 @@ export class MemoryTransactionView extends MemoryOutboxTransaction {
     this.#real = deps.begin();
   }
 
-  override get owner(): MemoryTransactionView {
-    const running = this.#deps.txOfRunningCaller();
-    return this.#state !== 'open' && running instanceof MemoryTransactionView ? running : this;
-  }
-
   override append(row: StoredOutboxRow): void {
-    this.owner.#write((transaction) => transaction.append(row));
+    this.#write((transaction) => transaction.append(row));
   }
 
   override onCommit(effect: () => void): void {
-    this.owner.#write((transaction) => transaction.onCommit(effect));
+    this.#write((transaction) => transaction.onCommit(effect));
   }
 
   /** Does nothing, because the worker commits. */
   override commit(): void {}
 
   override rollback(): void {
-    this.owner.rollBackAttempt();
+    this.#checkNotKept();
+    this.rollBackAttempt();
   }
 
   /** @returns false if the attempt was rolled back */
@@ -51,7 +48,12 @@ export class MemoryTransactionView extends MemoryOutboxTransaction {
     if (this.#state === 'open') this.#state = 'rolled back';
   }
 
+  #checkNotKept(): void {
+    if (this.#state !== 'open' && this.#deps.isKeptByCaller(this)) throw keptTxError('memory');
+  }
+
   #write(act: (transaction: MemoryOutboxTransaction) => void): void {
+    this.#checkNotKept();
     if (this.#state === 'open') act(this.#real);
     if (this.#state !== 'committed') return;
     const late = this.#deps.begin();

@@ -43,18 +43,17 @@ it('a late write is stored only if its attempt has committed', async () => {
   expect(await stored()).toEqual({ lines: ['commit'], messages: 1 });
 });
 
-it.for(['commit', 'rollback'] as const)('a tx that was kept after a %s writes for the running handler', async (end) => {
+it.for(['commit', 'rollback'] as const)('a tx that was kept after a %s throws in a later handler', async (end) => {
   const { begin, stored } = openShop();
   const first = await begin();
+  await runWithTx(first.tx, () => undefined);
   await first[end]();
+  const next = await begin();
 
-  for (const nextEnd of ['commit', 'rollback'] as const) {
-    const next = await begin();
-    await runWithTx(next.tx, () => first.write(nextEnd));
-    await next[nextEnd]();
-  }
+  await expect(runWithTx(next.tx, () => first.write('kept'))).rejects.toThrow('belongs to an earlier message');
 
-  expect(await stored()).toEqual({ lines: ['commit'], messages: 1 });
+  await next.commit();
+  expect(await stored()).toEqual({ lines: [], messages: 0 });
 });
 
 it("a handler's own commit does not keep its writes if it then fails", async () => {

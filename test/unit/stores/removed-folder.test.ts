@@ -62,7 +62,7 @@ const STORES: Readonly<Record<string, (dir: string) => Promise<Write>>> = {
     return (key) => store.claim(key, 'owner', { nowMs: 0, leaseMs: 1_000 });
   },
   effects: async (dir) => {
-    const store = sqliteEffects({ database: databaseIn(dir) });
+    const store = sqliteEffects({ path: join(dir, 'db'), driver: Database });
     await store.open();
     return async (key) => {
       const answer = await store.begin(key, { ttlMs: 1_000, waitMs: 1_000 });

@@ -2,7 +2,13 @@
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { sqliteAttemptStore, sqliteEffects, sqliteIdempotencyStore, sqliteWorkflowStore } from 'pulsework/sqlite';
+import {
+  sqliteAttemptStore,
+  sqliteEffects,
+  sqliteIdempotencyStore,
+  sqliteOutbox,
+  sqliteWorkflowStore,
+} from 'pulsework/sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { toSqliteConnection, type SqliteDatabaseClass } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
@@ -89,7 +95,7 @@ const PAIRS = DRIVERS.flatMap(([first, First]) =>
 it.for(PAIRS)('a store on $second refuses a file while another has it open on $first', async ({ First, Second }) => {
   const path = newPath();
   const database = new First(path);
-  await sqliteEffects({ database }).open();
+  await sqliteOutbox({ database }).open();
   symlinkSync(path, `${path}.link`);
   const store = closedAfterTest(sqliteWorkflowStore({ path: `${path}.link`, driver: Second }));
 
@@ -97,7 +103,7 @@ it.for(PAIRS)('a store on $second refuses a file while another has it open on $f
   database.close();
   await store.open();
 
-  const late = sqliteEffects({ database: closedAfterTest(new First(path)) });
+  const late = sqliteEffects({ path, driver: First });
   await expect(late.open()).rejects.toMatchObject(refusal('with another driver'));
 });
 

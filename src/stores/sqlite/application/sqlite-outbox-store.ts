@@ -56,10 +56,6 @@ export class SqliteOutboxStore implements OutboxStore<SqliteDatabase> {
     this.#scheduleLeaderWakeUp();
   }
 
-  effectTxOf(tx: SqliteDatabase): SqliteDatabase | undefined {
-    return TransactionView.ownerOf(tx);
-  }
-
   async lead(): Promise<OutboxLead | undefined> {
     const { host, processId } = this.#settings.processes;
     // Another process is usually the leader, so check before taking the write lock.
