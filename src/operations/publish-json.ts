@@ -17,6 +17,8 @@ import { DecodeFailure, decodePayload } from '../runtime/base/payload.js';
 import { RawJsonNumber, identifiesDouble, parseLossless } from '../schemas/lossless-json-codec.js';
 import { createJsonEncoder, type JsonEncoder } from './json-encoder.js';
 import { readJsonRecords, type JsonRecord } from './json-input.js';
+import type { HandlerPlan } from '../runtime/plan/handler-plan.js';
+import { FirstSubscriptions } from '../runtime/publish/first-subscriptions.js';
 import { InputError, type ByteSource } from './text-lines.js';
 
 export interface PublishJsonOptions {
@@ -28,6 +30,8 @@ export interface PublishJsonOptions {
   readonly input: ByteSource;
   /** Supplies the codec, validator and producer options. @default the topic's registered schema, or plain JSON */
   readonly declaration?: Topic<never> | undefined;
+  /** The config's handlers, whose subscriptions are created first. @internal */
+  readonly handlerPlans?: readonly HandlerPlan[] | undefined;
   /** Whether to run the validator of `declaration`. @default true */
   readonly validate?: boolean | undefined;
   /** The key of every message. */
@@ -82,7 +86,8 @@ export async function publishJson(options: PublishJsonOptions): Promise<PublishR
   const topic = fullTopicName(options.topic);
   const encoder = await createJsonEncoder(declaration, await transport.schemaOf?.(topic));
   const request = { ...sharedProducerOptionsOf(declaration), schema: encoder.schema };
-  const publisher = options.dryRun === true ? undefined : await transport.publisher(topic, request);
+  const subscriptions = new FirstSubscriptions(transport, () => options.handlerPlans ?? []);
+  const publisher = options.dryRun === true ? undefined : await subscriptions.openPublisher(topic, request);
   const sender = new RecordPublisher(publisher, options.onProgress);
   let number = skip;
   let stopped: PublishReport['failure'];
@@ -140,6 +145,7 @@ const PUBLISH_JSON_OPTIONS = {
   topic: option.checkedSeparately({ required: 'a topic name' }),
   input: option.checkedSeparately({ required: 'a stream of bytes' }),
   declaration: option.checkedSeparately(),
+  handlerPlans: option.checkedSeparately(),
   validate: option.checkedSeparately(),
   key: option.checkedSeparately(),
   keyField: option.checkedSeparately(),

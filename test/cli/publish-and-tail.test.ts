@@ -40,6 +40,12 @@ it('`publish` reports the records it sent before an invalid line, and a second c
   expect((await stored('resumed')).json()).toMatchObject([1, 2, 3, 4].map((payload) => ({ payload })));
 });
 
+it("`publish` first creates the subscription of the config's handler", async () => {
+  await runCli(['publish', 'early', '--data', '1'], { env, config: configFor(topic('early')) });
+
+  expect(dev.broker.stats('early').subscriptions.get('s')?.backlog).toBe(1);
+});
+
 it.each([
   [['--skip', '5'], '1\n2\n3\n', 'warning: --skip 5 leaves no records to publish'],
   [[], '', 'warning: the input has no records to publish'],

@@ -7,6 +7,7 @@ import { PollingLoop } from '../../core/base/timers.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Publisher, Transport } from '../../ports/transport.js';
 import type { TimedCalls } from '../base/timed-calls.js';
+import type { FirstSubscriptions } from './first-subscriptions.js';
 import { ProducerCache, type ProducerRoute } from './producer-cache.js';
 
 /** At this interval, unused producers close and a reduced pool may double again. */
@@ -15,6 +16,7 @@ const SWEEP_INTERVAL_MS = minutes(1);
 const MAX_SENDS_PER_TURN = 100;
 
 export interface OutboxProducersDependencies {
+  readonly firstSubscriptions?: FirstSubscriptions | undefined;
   readonly transport: Transport;
   readonly calls: TimedCalls;
   readonly clock: Clock;
@@ -132,7 +134,7 @@ export class OutboxProducers {
       if (own?.state === 'idle') void this.#closeSlot(own);
       if (own !== undefined || this.#slots.size >= this.#maxSlots) continue;
       this.#waiters.delete(waiter);
-      const cache = new ProducerCache(transport, calls);
+      const cache = new ProducerCache(transport, calls, undefined, this.#deps.firstSubscriptions);
       waiter.resolve(this.#take({ name, cache, state: 'idle', isOpen: false, sendCount: 0, wasUsedSinceSweep: true }));
     }
     const staying = [...this.#slots.values()].filter(({ state }) => state !== 'closing');
@@ -168,7 +170,7 @@ export class OutboxProducers {
       const opened = [...this.#slots.values()].filter(({ isOpen }) => isOpen);
       if (opened.length <= this.#sizeWithRoom || opened.length > this.#maxSlots) break;
       const reductionCount = this.#reductionCount;
-      const spare = new ProducerCache(this.#deps.transport, this.#deps.calls);
+      const spare = new ProducerCache(this.#deps.transport, this.#deps.calls, undefined, this.#deps.firstSubscriptions);
       const producerOptions = { ...route.producerOptions, producerName: this.#spareName };
       const isFull = await open(spare, { ...route, producerOptions }).then(() => false, isProducerLimit);
       // The spare may have taken the place of a producer that closed meanwhile.

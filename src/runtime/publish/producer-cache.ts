@@ -40,6 +40,7 @@ const MAX_RECENT_ROUTES = 10_000;
 const IDLE_SWEEP_INTERVAL_MS = minutes(10);
 /** If the transport cannot tell whether a deleted topic would come back, idle producers close only above this number. */
 const MAX_PRODUCERS_KEPT_IN_DOUBT = 1_000;
+import type { FirstSubscriptions } from './first-subscriptions.js';
 
 export class ProducerCache {
   readonly #transport: Transport;
@@ -56,9 +57,11 @@ export class ProducerCache {
   readonly #schemaIdByIdentity: Map<string, number> = new Map();
   readonly #idleSweep: Alarm | undefined;
   readonly #clock: Clock | undefined;
+  readonly #firstSubscriptions: FirstSubscriptions | undefined;
 
   /** @param clock omit it if the caller closes idle producers itself, and needs no send timeout while they open. */
-  constructor(transport: Transport, calls: TimedCalls, clock?: Clock) {
+  constructor(transport: Transport, calls: TimedCalls, clock?: Clock, firstSubscriptions?: FirstSubscriptions) {
+    this.#firstSubscriptions = firstSubscriptions;
     this.#idleSweep = clock && new Alarm(backgroundTimers(clock), () => this.#closeIdleProducers());
     this.#transport = transport;
     this.#calls = calls;
@@ -212,7 +215,9 @@ export class ProducerCache {
       keyHash,
       accessMode,
     });
-    if (problems.length === 0) return this.#transport.publisher(topic, request);
+    if (problems.length === 0) {
+      return this.#firstSubscriptions?.openPublisher(topic, request) ?? this.#transport.publisher(topic, request);
+    }
     throw new TransportError('NOT_ALLOWED', `cannot publish to ${topic}: ${problems.join('; ')}`, { retriable: false });
   }
 
