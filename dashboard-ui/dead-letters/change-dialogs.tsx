@@ -90,7 +90,8 @@ function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VN
   const confirm = async (form: FormData): Promise<void> => {
     const ratePerSecond = Number(form.get('rate')) || undefined;
     const maxDeliveries = Number(form.get('attempts')) || undefined;
-    await post('dead-letters/confirm', { change: id, ratePerSecond, maxDeliveries });
+    const allowReordering = form.has('allowReordering');
+    await post('dead-letters/confirm', { change: id, ratePerSecond, maxDeliveries, allowReordering });
     onConfirmed?.();
   };
   const verb = action === 'redrive' ? 'Redrive' : 'Purge';
@@ -167,7 +168,7 @@ function Count({ change }: { change: RedriveOrPurgeJob }): VNode {
       </Notice>
     );
   }
-  const { selected, skipped, problems } = counted;
+  const { selected, skipped, problems, reordered } = counted;
   return (
     <>
       {skipped > 0 && (
@@ -184,6 +185,12 @@ function Count({ change }: { change: RedriveOrPurgeJob }): VNode {
         <HandlerEffects action="redrive" isAffected={(handler) => mayOwnLetters(handler, change)} />
       )}
       {selected > 0 && <Reasons counted={counted} />}
+      {reordered !== undefined && (
+        <label class="row">
+          <input type="checkbox" name="allowReordering" required />
+          Run {plural(reordered, 'letter')} out of order. Later messages with the same key may already have run.
+        </label>
+      )}
       {selected > 0 && <Consequences change={change} counted={counted} />}
     </>
   );

@@ -67,6 +67,21 @@ it.each([
   expect(world.runs.at(-1)?.payload).toEqual(valueOf(2));
 });
 
+it('a redrive to an ordered handler runs only once the operator allows the reordering', async () => {
+  const view = await LetterDashboard.start(world, {
+    handlers: [world.handler({ type: 'key-shared', ordering: 'key' })],
+  });
+  world.outcome = () => poison('declined');
+  await view.runtime.publisher(topic(world.source)).publish({ n: 1 }, { key: 'k' });
+  const job = await view.count({ action: 'redrive', id: (await view.find('declined')).id });
+  world.outcome = () => success();
+
+  expect(job.counted).toMatchObject({ selected: 1, reordered: 1 });
+  await expect(view.confirm(job)).rejects.toThrow(/^409 .*later messages/);
+  const done = await view.settled(await view.confirm(job, { allowReordering: true }));
+  expect(done.progress).toMatchObject({ completed: 1 });
+});
+
 it('the dashboard scans a dead letter topic once and leaves no subscription behind', async () => {
   const transport = world.transport();
   const subscribe = vi.spyOn(transport, 'subscribe');

@@ -39,6 +39,20 @@ it('an operator finds a dead letter, redrives it and sees it succeed', async (co
   await findAndRedrive(world, view, await browser.open(context, view.plugin, '/dead-letters'));
 });
 
+it('an operator confirms that the letters of an ordered handler may run out of order', async (context) => {
+  await world.store(2, { properties: FAILURE });
+  const handlers = [world.handler({ type: 'key-shared', ordering: 'key' })];
+  const { plugin } = await LetterDashboard.start(world, { handlers });
+  const page = await browser.open(context, plugin, '/dead-letters?handler=charge');
+  await page.getByRole('link', { name: 'card declined' }).first().click();
+  await click(page, 'Redrive group');
+
+  await page.getByLabel('Run 1 letter out of order').check();
+  await click(page, 'Redrive 1 letter');
+
+  await page.getByText('Redrove 1').first().waitFor();
+});
+
 it('the redrive of a dead letter group is still shown after a page reload and can be cancelled, and the rest of the group can be purged', async (context) => {
   await world.store(55, { properties: FAILURE });
   const { plugin } = await LetterDashboard.start(world);

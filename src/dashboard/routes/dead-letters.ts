@@ -102,6 +102,7 @@ function changeRoutes(context: DashboardContext): Route[] {
         changes.confirm(request.text('change'), {
           ratePerSecond: request.optionalNumber('ratePerSecond'),
           maxDeliveries: request.optionalNumber('maxDeliveries'),
+          allowReordering: request.params['allowReordering'] === true,
         }),
       ),
     ),

@@ -57,6 +57,7 @@ const REDRIVE_OPTIONS = {
   ...READ_OPTIONS,
   dryRun: option.checkedSeparately(),
   via: option.checkedSeparately(),
+  allowReordering: option.boolean(),
   ratePerSecond: option.checkedSeparately(),
   maxDeliveries: option.checkedSeparately(),
   payload: option.checkedSeparately(),

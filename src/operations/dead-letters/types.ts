@@ -67,6 +67,12 @@ export interface RedriveOptions extends Omit<PurgeOptions, 'all'> {
    * @default `retry-topic` if the handler has one, otherwise `handler`
    */
   readonly via?: RedriveRoute | undefined;
+  /**
+   * Confirms that later messages of a letter's key may already have run. Without it, the letters of a handler with
+   * `ordering` are skipped.
+   * @default false
+   */
+  readonly allowReordering?: boolean | undefined;
   /** Letters per second. @default no limit */
   readonly ratePerSecond?: number | undefined;
   /** Attempts per letter on the `handler` route. @default the handler's own limit */
@@ -94,6 +100,8 @@ export interface DeadLetterResult extends DeadLetterProgress {
   readonly interrupted: boolean;
   /** The number of selected letters per route. Empty for a purge. */
   readonly routes: Readonly<Partial<Record<RedriveRoute, number>>>;
+  /** The number of selected letters that need `allowReordering`. Undefined if there are none. */
+  readonly reordered?: number | undefined;
   /** Up to 20 distinct reasons for skipping, each with the first affected letter. */
   readonly problems: readonly { readonly id: string; readonly reason: string }[];
   readonly snapshot: DeadLetterSnapshot;

@@ -11,6 +11,11 @@ export function checkOrdering(
   check: OptionChecker,
 ): void {
   const { type = 'shared', ordering = 'none', deadLetter, onDeadLetter } = options;
+  if (type === 'key-shared' && options.ordering === undefined) {
+    check.problem(
+      `type "key-shared" requires "ordering"; set ordering: 'key' to run the messages of a key one at a time and in order, or ordering: 'none' if they may run at once`,
+    );
+  }
   if (ordering === 'key' && type === 'shared') {
     check.problem(
       '"ordering: key" cannot be guaranteed on a shared subscription, which spreads a key over consumers; use type "key-shared"',

@@ -33,6 +33,9 @@ export interface FinalFailure {
 /** The states in which a record waits in memory without a slot. */
 export type WaitState = Extract<DeliveryState, 'delayed' | 'retrying-settlement' | 'awaiting-redelivery'>;
 
+type ScheduledRetry = Pick<RedeliverSettlement, 'delayMs' | 'spendsAttempt' | 'outage'> &
+  Partial<Pick<RedeliverSettlement, 'failure' | 'keepsLastAttempt'>>;
+
 /** The state that an in-memory retry keeps across a disconnect. */
 export type RetryState = Pick<DeliveryRecord, 'history' | 'failedOutageProbeCount' | 'pending' | 'blockedBy'>;
 
@@ -46,6 +49,7 @@ export class DeliveryRecord {
   #state: DeliveryState = 'queued';
   #history: FailureHistory;
   #failedOutageProbeCount = 0;
+  #awaitedOutage: Failure | undefined;
   #pending: PendingSettlement | undefined;
   #blockedBy: FinalFailure | undefined;
   #mayRepublish = true;
@@ -87,6 +91,11 @@ export class DeliveryRecord {
   /** Number of consecutive probes that found the dependency down. */
   get failedOutageProbeCount(): number {
     return this.#failedOutageProbeCount;
+  }
+
+  /** Set while an ordered message waits for the end of this outage, instead of using its last attempt. */
+  get awaitedOutage(): Failure | undefined {
+    return this.#awaitedOutage;
   }
 
   /** The progress of a failed settlement. Undefined if the next step is to run the handler. */
@@ -299,9 +308,10 @@ export class DeliveryRecord {
   }
 
   /** The handler runs again after the delay. */
-  scheduleRetry(retry: Pick<RedeliverSettlement, 'delayMs' | 'spendsAttempt' | 'outage'>, nowMs: number): void {
+  scheduleRetry(retry: ScheduledRetry, nowMs: number): void {
     if (retry.spendsAttempt) this.#history = withFailedAttempt(this.#history, this.attempt, nowMs);
     this.#failedOutageProbeCount = retry.outage === undefined ? 0 : this.#failedOutageProbeCount + 1;
+    this.#awaitedOutage = retry.keepsLastAttempt === true ? retry.failure : undefined;
     this.#pending = undefined;
     this.#dueMs = nowMs + retry.delayMs;
   }

@@ -27,7 +27,9 @@ export function mergeDryRunResults(results: readonly DeadLetterResult[]): NonNul
       isExample: isExample || known?.isExample === true,
     });
   }
+  const reordered = sum((result) => result.reordered ?? 0);
   return {
+    ...(reordered > 0 && { reordered }),
     selected: sum(({ selected }) => selected),
     skipped: sum(({ skipped }) => skipped),
     routes: Object.fromEntries(routes.filter(([, count]) => count > 0)),

@@ -76,6 +76,8 @@ export interface RedriveOrPurgeRequest extends LetterFilter {
 export interface RedriveSettings {
   readonly ratePerSecond?: number | undefined;
   readonly maxDeliveries?: number | undefined;
+  /** Required if the count has found `reordered` letters. */
+  readonly allowReordering?: boolean | undefined;
 }
 
 /** A redrive or purge. It counts its letters, waits for confirmation, and then runs. */
@@ -95,7 +97,9 @@ export interface RedriveOrPurgeJob {
   readonly reason: string | undefined;
   readonly isEdited: boolean;
   readonly state: 'counting' | 'counted' | 'running' | 'cancelling' | 'done' | 'cancelled' | 'failed';
-  readonly counted?: Pick<DeadLetterResult, 'selected' | 'skipped' | 'routes' | 'problems' | 'reasons'> | undefined;
+  readonly counted?:
+    | Pick<DeadLetterResult, 'selected' | 'skipped' | 'routes' | 'problems' | 'reasons' | 'reordered'>
+    | undefined;
   readonly progress?: DeadLetterProgress | undefined;
   readonly confirmedAtMs?: number | undefined;
   readonly error?: string | undefined;
