@@ -1,7 +1,7 @@
 // Routes claimed outbox rows to lanes and collects the results for the relay to store.
 import { stallOfTopic } from '../base/publish-failure.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
-import { decodeOutboxRow, outboxBaseProducerIndex } from '../../core/records/outbox-record.js';
+import { decodeOutboxHeaders, outboxBaseProducerIndex } from '../../core/records/outbox-record.js';
 import { outboxRecordBytes } from '../../core/records/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
@@ -186,7 +186,7 @@ export class OutboxDispatcher {
     const { store, telemetry } = this.#deps;
     const fields = { store: store.name, id: row.id, topic: row.topic };
     try {
-      return { ...fields, ...telemetry.traceFields(undefined, decodeOutboxRow(row).message.properties) };
+      return { ...fields, ...telemetry.traceFields(undefined, decodeOutboxHeaders(row).message.properties) };
     } catch {
       // The line reports that the row is unreadable.
       return fields;
