@@ -56,6 +56,7 @@ export class Shipping {
 /** Notifies each customer once, even if the message is redelivered. */
 const once = idempotent(parcels, {
   key: ({ payload }) => payload.orderId,
+  scope: 'parcels',
   store: memoryIdempotencyStore(),
   ttlMs: days(1),
 });

@@ -34,7 +34,7 @@ export async function placeOrder(id: string, customer: string, cents: number, in
 }
 
 const store = postgresEffects({ pool, schema: pulseworkSchema });
-const once = effects(orders, { store, ttlMs: days(30) });
+const once = effects(orders, { key: ({ payload }) => payload.id, scope: 'charges', store, ttlMs: days(30) });
 let failures = 1;
 
 @Handler({

@@ -2,7 +2,7 @@
 import { ConfigurationError } from '../../core/base/errors.js';
 import { withoutPayloads } from '../../core/records/recorded-outcome.js';
 import { createRecordMatcher } from '../../ports/idempotency-store.js';
-import { defaultIdempotencyScope, recordsOfKey } from '../../runtime/effects/idempotency-key.js';
+import { recordsOfKey } from '../../runtime/effects/idempotency-key.js';
 import type { Inspection } from './inspection.js';
 import type { EraseOutcomesOptions, EraseOutcomesResult } from './types.js';
 
@@ -11,12 +11,12 @@ export async function eraseOutcomes(
   inspection: Inspection,
   { handler, keys, dryRun }: EraseOutcomesOptions,
 ): Promise<EraseOutcomesResult> {
-  const { idempotent, effects, spec } = inspection.planOf(handler);
+  const { idempotent, effects } = inspection.planOf(handler);
   const guard = idempotent ?? effects;
   if (guard === undefined) {
     throw new ConfigurationError([`"${handler}" has neither "idempotent" nor "effects", so it records no outcomes`]);
   }
-  const { store, scope = defaultIdempotencyScope(spec.subscription, handler) } = guard;
+  const { store, scope } = guard;
   if (store.rewriteOutcomes === undefined) {
     throw new ConfigurationError([`store "${store.name}" has no rewriteOutcomes method, so it cannot erase outcomes`]);
   }

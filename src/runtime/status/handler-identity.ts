@@ -1,8 +1,6 @@
 // Identifies a handler across workers, releases and the deployments that share a namespace.
 import { perTypeScopeText } from '../../core/base/released-texts.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import { defaultIdempotencyScope } from '../effects/idempotency-key.js';
-import { ROUTED_METHODS, hasMinifiedName, stableScopeOf } from '../plan/minified-classes.js';
 import type { HandlerPlan } from '../plan/handler-plan.js';
 import type { HandlerIdentity } from './report-types.js';
 
@@ -19,21 +17,10 @@ export function handlerIdentityOf({ name, spec }: HandlerPlan): HandlerIdentity 
 }
 
 /** The scope of the handler's `idempotent` or `effects` records. Undefined without these options. */
-export function idempotencyScopeOf({
-  name,
-  spec,
-  idempotent,
-  effects,
-  definition,
-  routing,
-}: HandlerPlan): string | undefined {
-  const guard = idempotent ?? effects;
-  if (guard === undefined || guard.scope !== undefined) return guard?.scope;
-  const method = routing === undefined ? (definition.declaredBy?.method ?? '') : ROUTED_METHODS;
-  const scope = hasMinifiedName(definition)
-    ? stableScopeOf(definition, method)
-    : defaultIdempotencyScope(spec.subscription, name);
-  return routing === undefined ? scope : perTypeScopeText(scope);
+export function idempotencyScopeOf({ idempotent, effects, routing }: HandlerPlan): string | undefined {
+  const scope = (idempotent ?? effects)?.scope;
+  if (typeof scope !== 'object') return scope;
+  return routing === undefined ? scope.perEventType : perTypeScopeText(scope.perEventType);
 }
 
 export function isSameHandler(a: HandlerIdentity, b: HandlerIdentity): boolean {

@@ -7,9 +7,10 @@ import * as postgres from 'pulsework/postgres';
 import * as sqlite from 'pulsework/sqlite';
 
 export function sqliteStores(dir: string, clock: Clock) {
-  const database = new Database(join(dir, 'application.db'));
+  const path = join(dir, 'application.db');
+  const database = new Database(path);
   const outbox = sqlite.sqliteOutbox({ database, clock });
-  const effects: EffectStore<object> = sqlite.sqliteEffects({ database, clock });
+  const effects: EffectStore<object> = sqlite.sqliteEffects({ path, driver: Database, clock });
   return {
     attempts: sqlite.sqliteAttemptStore({ path: join(dir, 'attempts.db'), takeOverFromOtherHosts: true, clock }),
     idempotency: sqlite.sqliteIdempotencyStore({ path: join(dir, 'keys.db'), clock }),

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   Runtime,
   aesGcmCodec,
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -115,14 +116,19 @@ const runtime = await Runtime.start({
       name: 'charge',
       source: charges,
       subscription: 'charge',
-      idempotent: idempotent(charges, { key: ({ payload }) => payload, store: stores.idempotency, ttlMs }),
+      idempotent: idempotent(charges, {
+        key: ({ payload }) => payload,
+        scope: 'charge/charge',
+        store: stores.idempotency,
+        ttlMs,
+      }),
       handle: ({ payload }) => success(output.message(entry(ran(`charge ${payload}`)), { key: 'Åsa' })),
     }),
     defineHandler({
       name: 'book',
       source: bookings,
       subscription: 'book',
-      effects: effects(bookings, { store: stores.effects, ttlMs }),
+      effects: effects(bookings, { key: brokerMessageKey, scope: 'book/book', store: stores.effects, ttlMs }),
       handle: ({ payload }) => {
         ran(`book ${payload}`);
         return success();

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   Runtime,
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -62,7 +63,12 @@ async function bookInNewCluster(payload: string, publishTimeMs: number): Promise
     name: 'invoice',
     source: invoices,
     subscription: 'invoice',
-    effects: effects(invoices, { store: stores.effects, ttlMs: days(1) }),
+    effects: effects(invoices, {
+      key: brokerMessageKey,
+      scope: 'invoice/invoice',
+      store: stores.effects,
+      ttlMs: days(1),
+    }),
     handle: (delivery) => (ran(`invoice ${delivery.payload}`), success()),
   });
   const transport = embedded({ clock: clockWith(() => publishTimeMs) });

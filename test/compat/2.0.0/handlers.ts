@@ -1,8 +1,8 @@
 // The handlers of `worker.ts`, written against release 1ae537ed. Change them only to take an upgrade step.
 //
-// They leave `key` and `scope` at the defaults where they can. The second process receives each message again, and the
+// They name the `key` and `scope` that were that release's defaults. The second process receives each message again, and the
 // records of the first must suppress it.
-import { days, defineHandler, effects, idempotent, success, topic, type Delivery } from 'pulsework';
+import { brokerMessageKey, days, defineHandler, effects, idempotent, success, topic, type Delivery } from 'pulsework';
 import { stores } from './site.js';
 
 interface Payment {
@@ -23,7 +23,7 @@ function note(name: string, { payload }: Delivery<Payment>): string {
   return `${name} ${payload.id}`;
 }
 
-const plainInbox = effects(payments, { store: stores.effects, ttlMs });
+const plainInbox = effects(payments, { key: brokerMessageKey, scope: 'inbox/inbox', store: stores.effects, ttlMs });
 /** Its transaction adds a row to the outbox, which the first process does not relay. */
 const inbox = defineHandler({
   name: 'inbox',
@@ -43,7 +43,12 @@ function book(name: string) {
   };
 }
 
-const routedInbox = effects(payments, { store: stores.effects, ttlMs });
+const routedInbox = effects(payments, {
+  key: brokerMessageKey,
+  scope: { perEventType: 'routed/routed' },
+  store: stores.effects,
+  ttlMs,
+});
 const routes = (['paid', 'refunded'] as const).map((type) =>
   defineHandler({
     name: 'routed',
@@ -59,7 +64,7 @@ const scopedInbox = defineHandler({
   name: 'scoped',
   source: payments,
   subscription: 'scoped',
-  effects: effects(payments, { store: stores.effects, scope: 'billing', ttlMs }),
+  effects: effects(payments, { key: brokerMessageKey, store: stores.effects, scope: 'billing', ttlMs }),
   handle: book('scoped'),
 });
 
@@ -69,6 +74,7 @@ const keyed = defineHandler({
   source: payments,
   subscription: 'keyed',
   idempotent: idempotent({
+    scope: 'keyed/keyed',
     store: stores.idempotency,
     key: ({ payload }: Delivery<Payment>) => `${payload.type}/${payload.invoice}`,
     ttlMs,

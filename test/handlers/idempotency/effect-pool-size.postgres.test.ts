@@ -1,5 +1,5 @@
 // The pool size that docs/guides/idempotency.md recommends, with a backlog that fills every slot.
-import { consoleLogger, days, effects, success } from 'pulsework';
+import { brokerMessageKey, consoleLogger, days, effects, success } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
 import { postgresEffects, postgresOutbox } from 'pulsework/postgres';
@@ -13,7 +13,12 @@ test('the relay publishes while every slot of a handler holds a connection', asy
   const { schema } = postgres;
   const pool = postgres.newPool({ max: 20 });
   const outbox = postgresOutbox({ pool, schema });
-  const inbox = effects(orders, { store: postgresEffects({ pool, schema }), scope: 'charges', ttlMs: days(30) });
+  const inbox = effects(orders, {
+    key: brokerMessageKey,
+    store: postgresEffects({ pool, schema }),
+    scope: 'charges',
+    ttlMs: days(30),
+  });
   const read: string[] = [];
   const state = { waiting: 0, release: (): void => undefined };
   const released = new Promise<void>((resolve) => (state.release = resolve));

@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   PulseworkError,
+  brokerMessageKey,
   defineHandler,
   effects,
   fixedBackoff,
@@ -75,7 +76,12 @@ async function ordered({ store = (inner) => inner, handle = () => success(), mor
   const written: number[] = [];
   let runs = 0;
   const inner = memoryOutbox({ clock: world.clock }).effects();
-  const billing = effects<MemoryOutboxTransaction, Order>({ store: store(inner, world.clock), ttlMs: 3_600_000 });
+  const billing = effects<MemoryOutboxTransaction, Order>({
+    key: brokerMessageKey,
+    scope: 'inbox',
+    store: store(inner, world.clock),
+    ttlMs: 3_600_000,
+  });
   const handler = defineHandler({
     ...{ name: 'Billing.charge', source: orders, subscription: 'billing', effects: billing },
     redelivery: { maxDeliveries: 1, backoff: fixedBackoff(1_000) },

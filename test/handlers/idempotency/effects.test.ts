@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   Runtime,
+  brokerMessageKey,
   defer,
   defineHandler,
   effects,
@@ -30,7 +31,12 @@ function worldWithEffects() {
   const world = new World();
   onTestFinished(() => world.end());
   const outbox = memoryOutbox({ clock: world.clock });
-  const billing = effects<MemoryOutboxTransaction, { readonly id: number }>({ store: outbox.effects(), ttlMs: TTL_MS });
+  const billing = effects<MemoryOutboxTransaction, { readonly id: number }>({
+    key: brokerMessageKey,
+    scope: 'inbox',
+    store: outbox.effects(),
+    ttlMs: TTL_MS,
+  });
   const written: number[] = [];
   const handler = (handle: (order: Delivery<{ readonly id: number }>, tx: MemoryOutboxTransaction) => Outcome) =>
     defineHandler({
@@ -194,6 +200,8 @@ async function charged(fault: Fault, at: number) {
     (transport, cut) => {
       const { outbox = expect.unreachable(), store = expect.unreachable() } = made;
       const billing = effects<MemoryOutboxTransaction, { readonly id: number }>({
+        key: brokerMessageKey,
+        scope: 'inbox',
         store: effectsWithFaults(store, cut, open),
         ttlMs: TTL_MS,
       });

@@ -34,7 +34,7 @@ it.each([
     subscription: 's',
     timeoutMs: 1_000,
     redelivery: { maxDeliveries: 2 },
-    idempotent: idempotent(orders, { key: ({ payload }) => String(payload), store, ttlMs: days(1) }),
+    idempotent: idempotent(orders, { key: ({ payload }) => String(payload), scope: 'orders', store, ttlMs: days(1) }),
     handle: ({ attempt }) => {
       attempts.push(attempt);
       return success();

@@ -40,7 +40,7 @@ async function handleBatch(store: IdempotencyStore, payloads: readonly string[],
     source: readings,
     subscription: 'archive',
     batch: { maxMessages: payloads.length, maxWaitMs: 60_000 },
-    idempotent: idempotent(readings, { key: ({ payload }) => payload, store, ttlMs: days(1) }),
+    idempotent: idempotent(readings, { key: ({ payload }) => payload, scope: 'readings', store, ttlMs: days(1) }),
     async handle(deliveries) {
       handled.push(...deliveries.map(({ payload }) => payload));
       await during?.();

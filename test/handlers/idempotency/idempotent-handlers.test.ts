@@ -26,7 +26,13 @@ function setUp(handle: (delivery: Delivery) => Outcome | Promise<Outcome>, more:
     name: 'pay',
     source: topic('jobs'),
     subscription: 's',
-    idempotent: idempotent({ key: ({ payload }) => String(payload), store, ttlMs: minutes(60), leaseMs: seconds(10) }),
+    idempotent: idempotent({
+      key: ({ payload }) => String(payload),
+      scope: 'once',
+      store,
+      ttlMs: minutes(60),
+      leaseMs: seconds(10),
+    }),
     ...more,
     handle,
   });

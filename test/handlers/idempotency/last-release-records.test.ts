@@ -9,6 +9,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { releasedPackage } from '../../support/workflow/released-package.js';
+import { sqliteFileForTest } from '../../support/fixtures/sqlite-file.js';
 
 const current = { ...core, ...sqlite };
 type Release = typeof current;
@@ -21,20 +22,29 @@ interface Order {
 const SOURCE = 'persistent://public/default/orders';
 const ttlMs = core.days(1);
 const key = ({ payload }: core.Delivery<Order>): string => payload.id;
-const GUARDS = [undefined, 'billing'].flatMap((scope) => [
-  {
-    name: `idempotent in the scope ${scope ?? 'of the handler'}`,
-    guardOf: (release: Release, database: Database.Database): core.HandlerOptions => ({
-      idempotent: release.idempotent({ store: release.sqliteIdempotencyStore({ database }), key, scope, ttlMs }),
-    }),
-  },
-  {
-    name: `effects by message id in the scope ${scope ?? 'of the handler'}`,
-    guardOf: (release: Release, database: Database.Database): core.HandlerOptions => ({
-      effects: release.effects({ store: release.sqliteEffects({ database }), scope, ttlMs }),
-    }),
-  },
-]);
+type Site = ReturnType<typeof sqliteFileForTest<Database.Database>>;
+
+/** An earlier release leaves `scope` and `key` at their defaults, and this one takes the upgrade steps. */
+const GUARDS = [undefined, 'billing'].flatMap((given) => {
+  const scopeOn = (release: Release) => given ?? (release === current ? { perEventType: 'billing/charge' } : undefined);
+  return [
+    {
+      name: `idempotent in the scope ${given ?? 'of the handler'}`,
+      guardOf: (release: Release, { database }: Site): core.HandlerOptions => {
+        const store = release.sqliteIdempotencyStore({ database });
+        return { idempotent: release.idempotent({ store, key, scope: scopeOn(release)!, ttlMs }) };
+      },
+    },
+    {
+      name: `effects by message id in the scope ${given ?? 'of the handler'}`,
+      guardOf: (release: Release, { database, file }: Site): core.HandlerOptions => {
+        const store = release.sqliteEffects(release === current ? file : ({ database } as never));
+        // An earlier release has no such export.
+        return { effects: release.effects({ store, key: release.brokerMessageKey, scope: scopeOn(release)!, ttlMs }) };
+      },
+    },
+  ];
+});
 
 beforeEach((context) => skipWithoutCommit(context, LAST_RELEASE));
 
@@ -49,7 +59,7 @@ describe.each([
     );
     const clock = new FakeClock();
     const broker = new EmbeddedBroker({ clock });
-    const database = new Database(':memory:');
+    const site = sqliteFileForTest(Database);
     const charged: string[] = [];
     const settlements: string[] = [];
     let isBusy = true;
@@ -63,7 +73,7 @@ describe.each([
         subscription: 'billing',
         when: { type: 'paid' },
         retryTopic: true,
-        ...guardOf(release, database),
+        ...guardOf(release, site),
         handle({ payload }: core.Delivery<Order>) {
           if (payload.id === 'retried' && isBusy) {
             isBusy = false;

@@ -1,5 +1,5 @@
 // A plugin's hooks run inside the transaction of `postgresEffects`, and share its pool.
-import { Runtime, days, defineHandler, effects, success, topic, type Plugin } from 'pulsework';
+import { Runtime, brokerMessageKey, days, defineHandler, effects, success, topic, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { Workflows, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect } from 'vitest';
@@ -14,7 +14,7 @@ const redelivery = { backoff: () => 1 };
 type Shop = Awaited<ReturnType<typeof openShop>>;
 
 async function startWorker(shop: Shop, plugin: Plugin): Promise<Runtime> {
-  const inbox = effects(orders, { store: shop.store, ttlMs: days(1) });
+  const inbox = effects(orders, { key: brokerMessageKey, scope: 'orders', store: shop.store, ttlMs: days(1) });
   const handler = defineHandler({
     name: 'save',
     source: orders,

@@ -24,7 +24,7 @@ async function startShop({ isAttached = false, databaseReadyMs = 0 } = {}) {
   const handle = ({ payload }: Delivery<string>) => ((startedAt[payload] = elapsedMs()), success());
   const plugins = [rateLimit({ perSecond: 1 })];
   const common = { concurrency: 10, timeoutMs: 500, handle, ...(isAttached && { plugins }) };
-  const inbox = effects(orders, { store, key: ({ payload }) => payload, ttlMs: days(1) });
+  const inbox = effects(orders, { scope: 'orders', store, key: ({ payload }) => payload, ttlMs: days(1) });
   const kit = await testRuntime({
     plugins: isAttached ? [] : plugins,
     handlers: [

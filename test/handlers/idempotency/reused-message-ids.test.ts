@@ -1,5 +1,6 @@
-// `effects` without a `key`, when a new cluster gives old message ids to new messages and the database stays.
+// `effects` with `brokerMessageKey`, when a new cluster gives old message ids to new messages and the database stays.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -27,9 +28,13 @@ interface BillingOptions {
   readonly outcomeOf?: (delivery: Delivery<string>) => Outcome;
 }
 
-function billing({ store = memoryOutbox().effects(), key, outcomeOf = () => success() }: BillingOptions = {}) {
+function billing({
+  store = memoryOutbox().effects(),
+  key = brokerMessageKey,
+  outcomeOf = () => success(),
+}: BillingOptions = {}) {
   const charged: string[] = [];
-  const inbox = effects(orders, { store, key, ttlMs: days(30) });
+  const inbox = effects(orders, { scope: 'orders', store, key, ttlMs: days(30) });
   const handler = defineHandler({
     name: 'charge',
     source: orders,

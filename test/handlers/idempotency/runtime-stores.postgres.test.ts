@@ -36,6 +36,7 @@ test('two runtimes that share an idempotency schema run each order once, and eit
       publishes: [receipts],
       idempotent: idempotent(orders, {
         key: ({ payload }) => payload.id,
+        scope: 'orders',
         store: postgresIdempotencyStore({ pool, schema }),
         ttlMs: minutes(10),
         // A repeat that comes while the other runtime has the key waits for the end of its lease.

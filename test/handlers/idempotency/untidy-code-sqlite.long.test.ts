@@ -9,11 +9,10 @@ import { untidySqlite } from '../../support/fixtures/untidy-sqlite.js';
 
 it.for(Object.entries(sqliteDrivers))('only the writes of committed runs are stored (%s)', async ([, Database]) => {
   const broker = new EmbeddedBroker({ clock: systemClock });
-  const open = () => closedAfterTest(new Database(':memory:'));
 
   const report = await runUntidyShop({
     seed: 1,
-    database: untidySqlite(open(), open()),
+    database: untidySqlite(Database, closedAfterTest(new Database(':memory:'))),
     newTransport: () => embedded({ broker }),
   });
 

@@ -1,6 +1,7 @@
 // `postgresEffects` behind an application's own wrapper, which knows only the public members of a transaction or client.
 import {
   Runtime,
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -25,7 +26,7 @@ const orders = topic<string>('orders');
 /** Handles one message, and shuts down. */
 async function handleOrder(store: Store, act: (tx: PostgresQuerier) => Promise<Outcome>): Promise<void> {
   const { logger } = problemLog();
-  const inbox = effects(orders, { store, ttlMs: days(1) });
+  const inbox = effects(orders, { key: brokerMessageKey, scope: 'orders', store, ttlMs: days(1) });
   const onOrder = vi.fn(act);
   const handler = defineHandler({
     name: 'save',

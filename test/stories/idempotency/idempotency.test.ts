@@ -1,5 +1,6 @@
 // The recipes of docs/guides/idempotency.md on three workers.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -97,7 +98,12 @@ describe('write to a database exactly once', () => {
   ])('commits one charge and one receipt per order through %s', async (_, event) => {
     const rows: string[] = [];
     const outbox = memoryOutbox();
-    const inbox = effects(orders, { store: outbox.effects(), scope: 'charges', ttlMs: days(30) });
+    const inbox = effects(orders, {
+      key: brokerMessageKey,
+      store: outbox.effects(),
+      scope: 'charges',
+      ttlMs: days(30),
+    });
     const fleet = await startFleet((process) => ({
       outbox,
       handlers: [

@@ -1,9 +1,9 @@
 // Compares the handlers of the new release with the subscriptions and the running workers.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import { isPerTypeScopeText, withoutPerTypeSuffix } from '../../../core/base/released-texts.js';
-import { defaultIdempotencyScope } from '../../../runtime/effects/idempotency-key.js';
 import { deadLetterTopics } from '../../../runtime/plan/dead-letter-topics.js';
 import { isRetryIndexTopic } from '../../../runtime/plan/former-retry-topics.js';
+import { formerDefaultScope, scopeAsCode } from '../../../runtime/plan/former-scope.js';
 import type { HandlerPlan } from '../../../runtime/plan/handler-plan.js';
 import { classicName, idempotencyScopeOf } from '../../../runtime/status/handler-identity.js';
 import { CONTROL_SUBSCRIPTION } from '../../../runtime/status/status-messages.js';
@@ -274,7 +274,7 @@ async function scopeFindings(
 ): Promise<RehearsalFinding[]> {
   const scope = idempotencyScopeOf(plan);
   const renamed = consumers.find(({ handler = plan.name }) => handler !== plan.name);
-  const defaultScope = defaultIdempotencyScope(subscription, plan.name);
+  const defaultScope = formerDefaultScope(subscription, plan.name);
   // Without a worker's status, only a new name shows that the default scope changes.
   const changed = consumers.find(({ handler = plan.name, idempotencyScope: reported }) =>
     reported === undefined
@@ -282,12 +282,12 @@ async function scopeFindings(
       : reported !== '' && reported !== scope,
   );
   if (scope !== undefined && changed !== undefined) {
-    const { handler = plan.name, idempotencyScope: before = defaultIdempotencyScope(subscription, handler) } = changed;
+    const { handler = plan.name, idempotencyScope: before = formerDefaultScope(subscription, handler) } = changed;
     const change = handler === plan.name ? `"${plan.name}"` : `renaming "${handler}" to "${plan.name}"`;
     const message = `${change} changes its idempotency scope from "${before}" to "${scope}", so duplicates of finished messages would run again`;
-    const fix = isPerTypeScopeText(before)
-      ? `keep the routes and the name '${handler}', and set no "scope"`
-      : `set scope: '${before}' in "idempotent" or "effects"`;
+    const kept = isPerTypeScopeText(before) ? { perEventType: withoutPerTypeSuffix(before) } : before;
+    const routes = typeof kept === 'string' ? '' : 'keep the routes, and ';
+    const fix = `${routes}set ${scopeAsCode(kept)} in "idempotent" or "effects"`;
     return [{ check, status: 'error', message, fix }];
   }
   const findings: RehearsalFinding[] = [];

@@ -129,6 +129,7 @@ const idempotencyCases: readonly TransportCase[] = [
       const receipt = declareTopic(receipts);
       const guard = idempotent({
         key: ({ payload }) => String(payload),
+        scope: 'once',
         store: new TestIdempotencyStore(),
         ttlMs: 60_000,
       });

@@ -88,7 +88,7 @@ describe('an idempotency store that fails', () => {
 
   it('to answer within the call timeout causes a dependency-down outcome', async () => {
     world.store = brokenStore('claim', () => new Promise(() => undefined));
-    const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
+    const idempotency = idempotent({ key: () => 'order-1', scope: 'once', store: world.store, ttlMs: TTL_MS });
     const limited = {
       ...world.context(),
       calls: new TimedCalls(world.clock, 30_000, { stalled: () => () => undefined }),

@@ -39,7 +39,8 @@ export class IdempotencyWorld {
       transactionMonitor: new TransactionMonitor(logger),
       run: { signal: this.aborts.signal, interruption: undefined, limit: () => undefined },
       ruled: () => undefined,
-      scope: { isExplicit: false, otherHandlers: new Set() },
+      scopePeers: new Set(),
+      payloadBytes: null,
       firstPublishTimeMs: undefined,
       isOriginal: true,
       processName: process,
@@ -66,6 +67,7 @@ export class IdempotencyWorld {
     const { store } = this;
     const idempotency = idempotent<Order>({
       key: ({ payload }) => payload.id,
+      scope: `billing/${handler ?? 'Billing.charge'}`,
       store,
       ttlMs: TTL_MS,
       leaseMs: LEASE_MS,

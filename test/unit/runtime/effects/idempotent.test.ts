@@ -171,7 +171,7 @@ describe('an idempotent handler call that fails', () => {
 
   it('on a rejected outgoing message returns a retry with the cause publish-refused and frees its idempotency key', async () => {
     const refused = new PulseworkError('PUBLISH_REFUSED', 'too large');
-    const idempotency = idempotent({ key: () => 'order-1', store: world.store, ttlMs: TTL_MS });
+    const idempotency = idempotent({ key: () => 'order-1', scope: 'once', store: world.store, ttlMs: TTL_MS });
     const refusing = { ...world.context(), prepare: () => Promise.reject(refused) };
     const outcome = await idempotency.around(world.deliveryOf('x'), () => success(receipts.message(1)), refusing);
 
@@ -207,7 +207,7 @@ describe('idempotent()', () => {
       }) as Error,
     );
     const { key, store, ttlMs } = { key: () => 'a', store: memoryIdempotencyStore(), ttlMs: 1 };
-    expect(() => idempotent('orders' as never, { key, store, ttlMs })).toThrow(
+    expect(() => idempotent('orders' as never, { key, scope: 'once', store, ttlMs })).toThrow(
       'idempotent: the first argument must be a topic or an array of topics, got "orders"',
     );
     expect(() => idempotent(topic('orders'), undefined as never)).toThrow('"options" must be an object such as');
@@ -219,7 +219,7 @@ describe('idempotent()', () => {
     ['returns an empty string', () => ''],
     ['returns more than 1,024 characters', () => 'x'.repeat(1_025)],
   ])('throws IDEMPOTENCY_KEY_INVALID without calling the handler if the key function %s', async (_title, key) => {
-    const idempotency = idempotent({ key, store: world.store, ttlMs: TTL_MS });
+    const idempotency = idempotent({ key, scope: 'once', store: world.store, ttlMs: TTL_MS });
     const next = (): Outcome => expect.unreachable('it must not run');
 
     await expect(idempotency.around(world.deliveryOf('x'), next, world.context())).rejects.toMatchObject({
