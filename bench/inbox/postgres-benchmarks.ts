@@ -85,7 +85,12 @@ async function startEffects(build: Build): Promise<Round> {
   const { postgresEffects } = await loadEntryPoint('postgres', build);
   const { pool, meter } = meteredPool(MESSAGES);
   const schema = await createTables(pool);
-  const inbox = effects({ key: keyOf, store: postgresEffects({ pool, schema: newSchemaName() }), ttlMs: TTL_MS });
+  const inbox = effects({
+    key: keyOf,
+    scope: 'inbox',
+    store: postgresEffects({ pool, schema: newSchemaName() }),
+    ttlMs: TTL_MS,
+  });
   const handle = async (delivery: Delivery<Payment>) => {
     await book(inbox.transaction(delivery), schema, delivery.payload);
     return success();
@@ -108,7 +113,7 @@ async function startBatches(build: Build, isIdempotent: boolean): Promise<Round>
   const { pool, meter } = meteredPool(MESSAGES);
   const schema = await createTables(pool);
   const store = postgresIdempotencyStore({ pool, schema: newSchemaName() });
-  const once = isIdempotent ? idempotent({ key: keyOf, store, ttlMs: TTL_MS }) : undefined;
+  const once = isIdempotent ? idempotent({ key: keyOf, scope: 'once', store, ttlMs: TTL_MS }) : undefined;
   const handle = async (deliveries: readonly Delivery<Payment>[]) => {
     const columns = [deliveries.map(keyOf), deliveries.map(({ payload }) => payload.cents)];
     await pool.query(`INSERT INTO ${schema}.ledger SELECT * FROM unnest($1::text[], $2::integer[])`, columns);

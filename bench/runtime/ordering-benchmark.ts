@@ -50,6 +50,7 @@ async function measure(options: OrderingOptions, inFlight: number): Promise<Meas
     source: orders,
     subscription: SUBSCRIPTION,
     type: 'key-shared',
+    ordering: 'none',
     concurrency: inFlight,
     ...options,
     handle: async ({ payload }): Promise<Outcome> => {

@@ -1,6 +1,6 @@
 // The database, pool and clock checks of `pulsework doctor`.
 import pg from 'pg';
-import { defineHandler, effects, success } from 'pulsework';
+import { brokerMessageKey, defineHandler, effects, success } from 'pulsework';
 import { postgresAttemptStore, postgresEffects, postgresOutbox } from 'pulsework/postgres';
 import { expect } from 'vitest';
 import { planApplication } from '../../src/operations/application-plan.js';
@@ -13,7 +13,7 @@ import { test } from '../support/servers/postgres/private-postgres.js';
 import { poolWithServerClock } from '../support/servers/postgres/server-clock.js';
 
 function configOf({ schema }: PostgresPlace, pool: pg.Pool): PulseworkConfig {
-  const inbox = effects({ store: postgresEffects({ pool, schema }), ttlMs: 1 });
+  const inbox = effects({ key: brokerMessageKey, scope: 'inbox', store: postgresEffects({ pool, schema }), ttlMs: 1 });
   const options = { name: 'charge', source: 'orders', subscription: 'billing', concurrency: 4, effects: inbox };
   return {
     handlers: [defineHandler({ ...options, handle: () => success() })],

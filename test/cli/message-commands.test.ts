@@ -19,6 +19,7 @@ const pricing = defineHandler({
   publishes: [bills],
   idempotent: idempotent(orders, {
     key: ({ payload }) => payload,
+    scope: 'orders',
     store: shared(memoryIdempotencyStore()),
     ttlMs: days(1),
   }),

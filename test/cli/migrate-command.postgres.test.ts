@@ -1,5 +1,5 @@
 // `pulsework migrate` prepares the tables and grants, so that workers need no DDL rights.
-import { defineHandler, effects, idempotent, success } from 'pulsework';
+import { brokerMessageKey, defineHandler, effects, idempotent, success } from 'pulsework';
 import {
   postgresAttemptStore,
   postgresEffects,
@@ -19,10 +19,15 @@ const CONFIGS: Readonly<Record<string, (options: PostgresStoreOptions) => Pulsew
   attemptStore: (options) => ({ attemptStore: postgresAttemptStore(options) }),
   outbox: (options) => ({ outbox: postgresOutbox(options) }),
   effects: (options) => ({
-    handlers: [defineHandler({ ...HANDLER, effects: effects({ store: postgresEffects(options), ttlMs: 1 }) })],
+    handlers: [
+      defineHandler({
+        ...HANDLER,
+        effects: effects({ key: brokerMessageKey, scope: 'inbox', store: postgresEffects(options), ttlMs: 1 }),
+      }),
+    ],
   }),
   idempotent: (options) => {
-    const once = idempotent({ store: postgresIdempotencyStore(options), key: () => 'key', ttlMs: 1 });
+    const once = idempotent({ scope: 'once', store: postgresIdempotencyStore(options), key: () => 'key', ttlMs: 1 });
     return { handlers: [defineHandler({ ...HANDLER, idempotent: once })] };
   },
 };

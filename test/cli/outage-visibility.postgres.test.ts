@@ -82,7 +82,7 @@ test('a database outage logs a few warnings and errors, however many calls it fa
       ...base,
       name,
       subscription: name,
-      idempotent: idempotent(orders, { key: ({ payload }) => `${payload}`, store, ttlMs: minutes(1) }),
+      idempotent: idempotent(orders, { key: ({ payload }) => `${payload}`, scope: 'orders', store, ttlMs: minutes(1) }),
     }),
   );
   const stores = { attemptStore: postgresAttemptStore(database), outbox: postgresOutbox(database) };

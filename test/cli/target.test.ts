@@ -1,6 +1,6 @@
 // On a terminal, a command names its target before it changes anything.
 import pg from 'pg';
-import { days, defineHandler, effects, success } from 'pulsework';
+import { brokerMessageKey, days, defineHandler, effects, success } from 'pulsework';
 import type { PulseworkConfig } from 'pulsework/operations';
 import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
 import { memoryWorkflowStore } from 'pulsework/workflow';
@@ -99,7 +99,15 @@ describe('the target line', () => {
   const books = new pg.Pool({ host: '127.0.0.1', port: 5434, database: 'books', user: 'ann', password: 's3cret' });
   const config: PulseworkConfig = {
     handlers: [
-      defineHandler({ ...book, effects: effects({ store: postgresEffects({ pool: books }), ttlMs: days(1) }) }),
+      defineHandler({
+        ...book,
+        effects: effects({
+          key: brokerMessageKey,
+          scope: 'inbox',
+          store: postgresEffects({ pool: books }),
+          ttlMs: days(1),
+        }),
+      }),
     ],
     workflows: { store: postgresWorkflowStore({ pool: orders }), definitions: [order] },
   };

@@ -1,4 +1,7 @@
 // What `pulsework workflows delete-all` and `delete` select, print and exit with.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import Database from 'libsql';
 import { sqliteEffects } from 'pulsework/sqlite';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
@@ -81,9 +84,10 @@ it.each([false, true])(
   },
 );
 
-const database = new Database(':memory:');
-afterAll(() => void database.close());
-const effects = sqliteEffects({ database });
+const folder = mkdtempSync(join(tmpdir(), 'pulsework-delete-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+const effects = sqliteEffects({ path: join(folder, 'app.db'), driver: Database });
+await effects.open();
 const plan = defineWorkflow({
   name: 'plan',
   version: 1,

@@ -1,5 +1,15 @@
 // Effects, the outbox and workflows keep their guarantees while PostgreSQL connections are cut repeatedly.
-import { Runtime, days, defineHandler, effects, fixedBackoff, seconds, success, topic } from 'pulsework';
+import {
+  Runtime,
+  brokerMessageKey,
+  days,
+  defineHandler,
+  effects,
+  fixedBackoff,
+  seconds,
+  success,
+  topic,
+} from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
 import { Workflows, defineWorkflow, type RunningStep } from 'pulsework/workflow';
@@ -30,7 +40,12 @@ test('transactional inbox writes happen once, outbox messages arrive and workflo
   await own.query(`CREATE SCHEMA ${schema}_ledger; CREATE TABLE ${table} (id text)`);
 
   const outbox = postgresOutbox({ pool, schema });
-  const once = effects(orders, { store: postgresEffects({ pool, schema }), ttlMs: days(1) });
+  const once = effects(orders, {
+    key: brokerMessageKey,
+    scope: 'orders',
+    store: postgresEffects({ pool, schema }),
+    ttlMs: days(1),
+  });
   const charge = defineHandler({
     name: 'Billing.charge',
     source: orders,

@@ -1,5 +1,5 @@
 // The stores on a database with a publication for all tables and `serializable` as its default.
-import { Runtime, consoleLogger, defineHandler, effects, success, topic } from 'pulsework';
+import { Runtime, brokerMessageKey, consoleLogger, defineHandler, effects, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
 import { expect, onTestFinished } from 'vitest';
@@ -58,7 +58,12 @@ test("serializable effects handlers do not conflict over Pulsework's rows", asyn
   const orders = topic('orders');
   const receipts = topic('receipts');
   const outbox = postgresOutbox(options);
-  const inbox = effects(orders, { store: postgresEffects(options), ttlMs: 60_000 });
+  const inbox = effects(orders, {
+    key: brokerMessageKey,
+    scope: 'orders',
+    store: postgresEffects(options),
+    ttlMs: 60_000,
+  });
   const levels: unknown[] = [];
   const handler = defineHandler({
     name: 'charge',

@@ -93,6 +93,7 @@ class Shop {
   async startWorker({ pool, outbox }: ReturnType<Shop['connect']>) {
     await pool.query('CREATE TABLE IF NOT EXISTS ledger (id serial PRIMARY KEY, entry text)');
     const inbox = effects(entries, {
+      scope: 'entries',
       store: postgresEffects({ pool }),
       key: ({ properties }) => properties['pulsework-message-id'] ?? '',
       ttlMs: days(30),

@@ -1,6 +1,15 @@
 // The connections that the transactions of handlers and steps leave free in their pool.
 import type pg from 'pg';
-import { Runtime, days, defineHandler, effects, success, topic, type EffectTransaction } from 'pulsework';
+import {
+  Runtime,
+  brokerMessageKey,
+  days,
+  defineHandler,
+  effects,
+  success,
+  topic,
+  type EffectTransaction,
+} from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { postgresAttemptStore, postgresEffects, postgresOutbox } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
@@ -76,7 +85,7 @@ test("a transaction waits for a place until the pool's timeout, and then names t
 
 test('handlers that wait for steps, which query the pool, all finish', async ({ postgres }) => {
   const shop = await openShop(postgres, { max: 4 });
-  const inbox = effects(orders, { store: shop.store, ttlMs: days(1) });
+  const inbox = effects(orders, { key: brokerMessageKey, scope: 'orders', store: shop.store, ttlMs: days(1) });
   const pay = define('pay', (flow) =>
     flow.step(
       'debit',

@@ -24,6 +24,7 @@ import { embedded } from '../../src/embedded.js';
 import { RecordingTelemetry } from '../support/fixtures/recording-telemetry.js';
 import { CutTransport } from '../support/fakes/cut-transport.js';
 import { World } from '../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../support/outcome-of-each.js';
 
 let world: World;
 beforeEach(() => void (world = new World()));
@@ -137,8 +138,8 @@ describe('telemetry for one handler call', () => {
 describe('telemetry for a batch handler call', () => {
   it("reports the batch once, and each of its messages with that message's own outcome", async () => {
     const batch = { name: 'batch', source: topic('orders', { payload: z.string() }), subscription: 's' };
-    const handle = (all: readonly Delivery[]): Outcome[] =>
-      all.map(({ payload }) => (payload === 'b' ? poison('bad') : success()));
+    const handle = (all: readonly Delivery[]) =>
+      outcomeOfEach(all, ({ payload }) => (payload === 'b' ? poison('bad') : success()));
     await world.start({ handlers: [defineHandler({ ...batch, batch: { maxWaitMs: 10 }, handle })] });
     for (const name of ['a', 'b', 'c']) await world.publish('orders', name);
     await world.clock.advanceBy(seconds(1));
@@ -213,7 +214,7 @@ describe('a telemetry implementation', () => {
         return payload === 'bad' ? poison('bad') : success(receipts.message(1));
       };
       const batch = { name: 'batch', source: topic('readings', { payload: z.string() }), subscription: 's' };
-      const handle = (all: readonly Delivery[]): Outcome[] => all.map(note);
+      const handle = (all: readonly Delivery[]) => outcomeOfEach(all, note);
       const batchHandler = defineHandler({ ...batch, batch: { maxWaitMs: 10 }, handle });
       const runtime = await world.start({ telemetry, handlers: [handler(note), batchHandler] });
       for (const name of ['orders', 'readings']) for (const value of ['a', 'bad']) await world.publish(name, value);

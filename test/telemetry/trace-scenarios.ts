@@ -20,6 +20,7 @@ import {
   type RuntimeOptions,
   type Topic,
 } from '../../src/index.js';
+import { outcomeOfEach } from '../support/outcome-of-each.js';
 
 export interface TracedPlace {
   /** With traces on and no jitter. Topic names are this place's own where it must share a broker. */
@@ -155,7 +156,7 @@ export const traceScenarios: readonly TraceScenario[] = [
         ...SECOND,
         batch: { maxMessages: 3, maxWaitMs: seconds(2) },
         handle: (all): BatchOutcome =>
-          all.map(({ payload: { id }, attempt }) => {
+          outcomeOfEach(all, ({ payload: { id }, attempt }) => {
             settled.push(`${id}#${attempt}`);
             return id === 'o-2' && attempt === 1 ? retry('again') : success(receipts.message({ id }));
           }),

@@ -3,7 +3,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
 import { expect, test, vi } from 'vitest';
-import { defineHandler, effects, idempotent, memoryIdempotencyStore, success, topic } from '../../src/index.js';
+import {
+  brokerMessageKey,
+  defineHandler,
+  effects,
+  idempotent,
+  memoryIdempotencyStore,
+  success,
+  topic,
+} from '../../src/index.js';
 import { defineConfig } from '../../src/operations.js';
 import { sqliteEffects, sqliteIdempotencyStore, sqliteOutbox } from '../../src/sqlite.js';
 import { memoryAttemptStore, memoryOutbox, testRuntime } from '../../src/testing.js';
@@ -50,10 +58,17 @@ test('testRuntime relays a real outbox that the test passes itself', async () =>
 });
 
 test.each([
-  ['effects', { effects: effects({ store: real(memoryOutbox().effects()), ttlMs: 60_000 }) }],
+  [
+    'effects',
+    {
+      effects: effects({ key: brokerMessageKey, scope: 'inbox', store: real(memoryOutbox().effects()), ttlMs: 60_000 }),
+    },
+  ],
   [
     'idempotent',
-    { idempotent: idempotent({ store: real(memoryIdempotencyStore()), key: () => 'A-1', ttlMs: 60_000 }) },
+    {
+      idempotent: idempotent({ scope: 'once', store: real(memoryIdempotencyStore()), key: () => 'A-1', ttlMs: 60_000 }),
+    },
   ],
 ])(
   'testRuntime rejects a real %s store in a config, but accepts it on handlers passed directly',
@@ -72,7 +87,12 @@ test("testRuntime accepts a config's in-memory stores, and never opens the confi
   const attemptStore = real(memoryAttemptStore());
   const open = vi.spyOn(attemptStore, 'open');
   const outbox = memoryOutbox();
-  const handlers = [defineHandler({ ...handler, effects: effects({ store: outbox.effects(), ttlMs: 60_000 }) })];
+  const handlers = [
+    defineHandler({
+      ...handler,
+      effects: effects({ key: brokerMessageKey, scope: 'inbox', store: outbox.effects(), ttlMs: 60_000 }),
+    }),
+  ];
 
   await using kit = await testRuntime(defineConfig({ handlers, outbox, attemptStore }));
   await kit.publish(orders, 'A-1');
@@ -84,12 +104,9 @@ test("testRuntime accepts a config's in-memory stores, and never opens the confi
 
 function sqliteConfigs(database: Database.Database): ReturnType<typeof defineConfig>[] {
   const ttlMs = 60_000;
-  const options = [
-    { idempotent: idempotent({ store: sqliteIdempotencyStore({ database }), key: () => 'A-1', ttlMs }) },
-    { effects: effects({ store: sqliteEffects({ database }), ttlMs }) },
-  ];
+  const once = idempotent({ scope: 'once', store: sqliteIdempotencyStore({ database }), key: () => 'A-1', ttlMs });
   return [
-    ...options.map((option) => defineConfig({ handlers: [defineHandler({ ...handler, ...option })] })),
+    defineConfig({ handlers: [defineHandler({ ...handler, idempotent: once })] }),
     defineConfig({ handlers: [defineHandler(handler)], outbox: sqliteOutbox({ database }) }),
   ];
 }
@@ -110,4 +127,8 @@ test('testRuntime rejects SQLite stores in a file', async ({ onTestFinished }) =
   for (const config of sqliteConfigs(new Database(join(folder, 'app.db')))) {
     await expect(testRuntime(config)).rejects.toThrow('uses the store "sqlite"');
   }
+  const store = sqliteEffects({ path: join(folder, 'app.db'), driver: Database });
+  const inbox = effects({ key: brokerMessageKey, scope: 'inbox', store, ttlMs: 60_000 });
+  const config = defineConfig({ handlers: [defineHandler({ ...handler, effects: inbox })] });
+  await expect(testRuntime(config)).rejects.toThrow('uses the store "sqlite ');
 });

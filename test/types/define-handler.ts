@@ -1,7 +1,9 @@
 // Type tests for defineHandler(), which has the same rules as the decorators.
 /* oxlint-disable typescript/no-unsafe-return -- some types are wrong on purpose */
 import {
+  brokerMessageKey,
   defineHandler,
+  effects,
   exponentialBackoff,
   idempotent,
   jsonCodec,
@@ -18,6 +20,7 @@ import {
 } from 'pulsework';
 import { expectTypeOf } from 'vitest';
 import { images, orders, shipments, unchecked, valibotShipment, zodOrder } from './topics.js';
+import { memoryOutbox } from 'pulsework/testing';
 
 type Order = { id: string; cents: number };
 type Shipment = { parcel: string; sentAt: Date };
@@ -106,7 +109,7 @@ export const handlers: readonly HandlerDefinition[] = [
 
 // The key of idempotent() gets the payload of the topic that it is made for.
 const store = memoryIdempotencyStore();
-const once = { store, ttlMs: minutes(60) };
+const once = { scope: 'orders', store, ttlMs: minutes(60) };
 defineHandler({
   ...named,
   source: orders,
@@ -129,8 +132,16 @@ idempotent(shipments, { ...once, key: ({ payload }) => payload.id });
 idempotent({ ...once, key: ({ payload }) => payload.id });
 // @ts-expect-error a key is a text
 idempotent(orders, { ...once, key: ({ payload }) => payload.cents });
+// @ts-expect-error without a scope
+idempotent(orders, { store, ttlMs: 1, key: ({ payload }) => payload.id });
+const inbox = { store: memoryOutbox().effects(), ttlMs: 1 };
+effects(orders, { ...inbox, key: brokerMessageKey, scope: { perEventType: 'orders' } });
+// @ts-expect-error without a key
+effects(orders, { ...inbox, scope: 'orders' });
+// @ts-expect-error without a scope
+effects(orders, { ...inbox, key: brokerMessageKey });
 // @ts-expect-error without a store
-idempotent(orders, { key: ({ payload }) => payload.id, ttlMs: 1 });
+idempotent(orders, { scope: 'orders', key: ({ payload }) => payload.id, ttlMs: 1 });
 
 // What a handler may be: sync or async, with or without its parameter, for a wider payload than the source's.
 defineHandler({ ...named, source: orders, handle: () => success() });

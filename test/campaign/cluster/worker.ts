@@ -5,7 +5,18 @@ import { get, type IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import pg from 'pg';
-import { Runtime, consoleLogger, days, defineHandler, effects, poison, retry, success, topic } from 'pulsework';
+import {
+  Runtime,
+  brokerMessageKey,
+  consoleLogger,
+  days,
+  defineHandler,
+  effects,
+  poison,
+  retry,
+  success,
+  topic,
+} from 'pulsework';
 import { healthEndpoint } from 'pulsework/plugins';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
 import { wire } from 'pulsework/wire';
@@ -76,7 +87,12 @@ const statelessHandlers = [
 async function serve(namespace: Namespace, stop: AbortSignal): Promise<void> {
   const database = { pool: new pg.Pool({ connectionString: postgresUrl }), schema: namespace.replace(/\W/g, '_') };
   const outbox = postgresOutbox(database);
-  const inbox = effects(inputs, { store: postgresEffects(database), ttlMs: days(1) });
+  const inbox = effects(inputs, {
+    key: brokerMessageKey,
+    scope: 'inputs',
+    store: postgresEffects(database),
+    ttlMs: days(1),
+  });
   const relay = defineHandler({
     ...onInputs('relay'),
     ...KEY_ORDER,

@@ -26,6 +26,7 @@ import { AttemptMemory, memoryAttemptStore, type Cut } from '../../../src/testin
 import { CrashWorld } from '../../../src/testing/faults/crash-world.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { settlementWindowOf } from '../settlement-window.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 export const JOBS = 'jobs';
 export const WORKERS = 'workers';
@@ -79,8 +80,8 @@ const SHAPES: readonly HandlerOptions[] = [
   { type: 'shared', retryTopic: true },
   { type: 'shared', retryTopic: true, maxHeld: 2 },
   { type: 'shared', ackTimeoutMs: 1_000 },
-  { type: 'key-shared' },
-  { type: 'key-shared', retryTopic: true },
+  { type: 'key-shared', ordering: 'none' },
+  { type: 'key-shared', ordering: 'none', retryTopic: true },
   { type: 'key-shared', ordering: 'key' },
   { type: 'exclusive' },
   { type: 'failover', ordering: 'partition' },
@@ -160,8 +161,8 @@ export async function runCrashProgram(program: CrashProgram, cut: Cut): Promise<
   }
 
   /** Each by its own outcome; what one throws is its own too. */
-  function handleMany(deliveries: readonly Delivery<Job>[]): Outcome[] {
-    return deliveries.map((delivery) => {
+  function handleMany(deliveries: readonly Delivery<Job>[]) {
+    return outcomeOfEach(deliveries, (delivery) => {
       try {
         return handle(delivery);
       } catch (error) {
@@ -175,6 +176,7 @@ export async function runCrashProgram(program: CrashProgram, cut: Cut): Promise<
     const claims = store(idempotency, ['claim', 'renew', 'record', 'release']);
     const guard = idempotent<Job>({
       key: ({ payload }) => payload.id,
+      scope: 'once',
       store: claims,
       ttlMs: minutes(60),
       leaseMs: seconds(3),

@@ -2,7 +2,17 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
-import { Runtime, consoleLogger, days, defineHandler, effects, success, systemClock, topic } from 'pulsework';
+import {
+  Runtime,
+  brokerMessageKey,
+  consoleLogger,
+  days,
+  defineHandler,
+  effects,
+  success,
+  systemClock,
+  topic,
+} from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore, type PostgresQuerier } from 'pulsework/postgres';
 import { WorkflowClient, Workflows, defineWorkflow } from 'pulsework/workflow';
@@ -109,7 +119,12 @@ export class Shop {
 
   async #startWorker(pool: pg.Pool): Promise<void> {
     const outbox = postgresOutbox({ pool });
-    const inbox = effects(payments, { store: postgresEffects({ pool }), ttlMs: days(1) });
+    const inbox = effects(payments, {
+      key: brokerMessageKey,
+      scope: 'payments',
+      store: postgresEffects({ pool }),
+      ttlMs: days(1),
+    });
     const pay = defineHandler({
       name: 'pay',
       source: payments,

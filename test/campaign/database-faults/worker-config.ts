@@ -2,7 +2,7 @@
 import { writeSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import pg from 'pg';
-import { Runtime, days, defineHandler, effects, minutes, success } from 'pulsework';
+import { Runtime, brokerMessageKey, days, defineHandler, effects, minutes, success } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { defineConfig } from 'pulsework/operations';
 import { postgresAttemptStore, postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
@@ -40,7 +40,7 @@ const stores = { pool: newPool(), schema };
 const outbox = postgresOutbox(stores);
 // With the default idle timeout, a read-only connection would expire between two retries.
 const effectStore = postgresEffects({ pool: newPool({ idleTimeoutMillis: minutes(5) }), schema });
-const inbox = effects(orders, { store: effectStore, ttlMs: days(1) });
+const inbox = effects(orders, { key: brokerMessageKey, scope: 'orders', store: effectStore, ttlMs: days(1) });
 
 const charge = defineHandler({
   name: 'charge',

@@ -69,7 +69,7 @@ function billing(shape: Shape, bank: Bank, store: IdempotencyStore, worker: Flee
     timeoutMs: shape.timeoutMs,
     outage: hasRule ? [{ dependency: 'bank', errors: [BankUnavailable] }] : undefined,
     idempotent: shape.isIdempotent
-      ? idempotent({ key: ({ payload }) => String(payload), store, ttlMs: days(1) })
+      ? idempotent({ key: ({ payload }) => String(payload), scope: 'once', store, ttlMs: days(1) })
       : undefined,
   };
   const charge = async (deliveries: readonly Delivery<number>[]) => {

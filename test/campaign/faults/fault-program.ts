@@ -22,6 +22,7 @@ import { embedded } from '../../../src/embedded.js';
 import { testRuntime, type FaultName, type FaultOptions, type TestRuntime } from '../../../src/testing.js';
 import { scattered } from '../../support/seeded.js';
 import { settlementWindowOf } from '../settlement-window.js';
+import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 
 interface Job {
   readonly n: number;
@@ -47,7 +48,7 @@ export type FaultShape = HandlerOptions & { readonly type: SubscriptionType };
 export const FAULT_SHAPES: readonly FaultShape[] = [
   { type: 'shared' },
   { type: 'shared', retryTopic: true, maxHeld: 5 },
-  { type: 'key-shared' },
+  { type: 'key-shared', ordering: 'none' },
   { type: 'key-shared', ordering: 'key' },
   { type: 'exclusive' },
   { type: 'exclusive', ordering: 'key', concurrency: 8 },
@@ -78,7 +79,7 @@ export async function runFaultProgram(seed: number, options: FaultShape): Promis
     ? defineHandler({
         ...shared,
         batch: { maxMessages: 5, maxWaitMs: 50 },
-        handle: (deliveries: readonly Delivery<Job>[]) => Promise.all(deliveries.map(handle)),
+        handle: (deliveries: readonly Delivery<Job>[]) => awaitOutcomeOfEach(deliveries, handle),
       })
     : defineHandler({ ...shared, handle });
   const partitions = pick<Readonly<Record<string, number>>>([{}, { jobs: 3 }]);

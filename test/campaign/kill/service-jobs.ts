@@ -136,7 +136,7 @@ export function serviceHandler(settings: ServiceSettings, tell: (line: string) =
 /** Its outcomes die with the process: what is left to show is that it loses nothing. */
 function guard(): HandlerOptions['idempotent'] {
   const store = memoryIdempotencyStore();
-  return idempotent<Job>({ key: ({ payload }) => payload.id, store, ttlMs: minutes(60) });
+  return idempotent<Job>({ key: ({ payload }) => payload.id, scope: 'once', store, ttlMs: minutes(60) });
 }
 
 /** Until the heap is full, which ends the process. */

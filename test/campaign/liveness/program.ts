@@ -65,7 +65,7 @@ function generateHandler(dice: Dice): HandlerShape {
     { ackTimeoutMs: 12_000 },
     { ackTimeoutMs: 12_000, retryTopic: dice.oneIn(2) },
     { retryTopic: true },
-    { type: 'key-shared' },
+    { type: 'key-shared', ordering: 'none' },
     { type: 'key-shared', ordering: 'key', orderedNegativeAck: dice.oneOf(['disabled', 'best-effort']) },
     { type: 'failover' },
     { type: 'failover', ordering: dice.oneOf(['key', 'partition']) },

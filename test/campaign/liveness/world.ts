@@ -25,6 +25,7 @@ import { transportWith } from '../../support/fakes/transport-with.js';
 import { STOCK_BROKER } from '../../support/fixtures/stock-broker.js';
 import { scattered } from '../../support/seeded.js';
 import type { Condition, HandlerShape, Program, Step } from './program.js';
+import { pairedWith } from '../../support/outcome-of-each.js';
 
 export interface Job {
   readonly id: number;
@@ -191,12 +192,14 @@ export class LivenessWorld {
       outage: [{ dependency: 'db', errors: [DatabaseDown] }],
       redelivery: { maxDeliveries: 4, backoff: fixedBackoff(2_000) },
       ...shape.options,
-      ...(shape.isIdempotent && { idempotent: idempotent({ key, store: this.#idempotencyStore, ttlMs: days(1) }) }),
+      ...(shape.isIdempotent && {
+        idempotent: idempotent({ key, scope: 'once', store: this.#idempotencyStore, ttlMs: days(1) }),
+      }),
     };
     const run = (deliveries: readonly Delivery<number>[]): Promise<Outcome[]> => this.#run(index, deliveries, worker);
     return shape.batch === undefined
       ? defineHandler({ ...common, handle: async (delivery) => (await run([delivery]))[0]! })
-      : defineHandler({ ...common, batch: shape.batch, handle: run });
+      : defineHandler({ ...common, batch: shape.batch, handle: async (all) => pairedWith(all, await run(all)) });
   }
 
   async #run(handler: number, deliveries: readonly Delivery<number>[], worker: () => Runtime): Promise<Outcome[]> {

@@ -121,7 +121,16 @@ function billing({ style, row }: Application, services: Services, surroundings: 
   const { source: form, outage, idempotent, effects, publishes, ...rest } = optionsAt(row, 'handler');
   const ttlMs = hours(1);
   const store = surroundings.idempotencyStore;
-  const inbox = effects === undefined ? undefined : pulsework.effects({ ...effects, store: database!.effects, ttlMs });
+  const inbox =
+    effects === undefined
+      ? undefined
+      : pulsework.effects({
+          key: pulsework.brokerMessageKey,
+          scope: 'billing',
+          ...effects,
+          store: database!.effects,
+          ttlMs,
+        });
   const isTopic = form === undefined || form === 'array';
   const sources = { array: [orders, topic('returns')], name: 'orders', pattern: { pattern: /(eu-)?orders/ } };
   const source = form === undefined ? orders : sources[form as keyof typeof sources];
@@ -129,7 +138,8 @@ function billing({ style, row }: Application, services: Services, surroundings: 
     ...rest,
     ...(!isTopic && { payload: orders.schema, codec: orders.codec }),
     outage: outage && [{ ...outage, dependency: 'bank' }],
-    idempotent: idempotent && pulsework.idempotent({ ...idempotent, key: textOfDelivery, store, ttlMs }),
+    idempotent:
+      idempotent && pulsework.idempotent({ scope: 'billing', ...idempotent, key: textOfDelivery, store, ttlMs }),
     effects: inbox,
     publishes: publishes && [receipts, ledger],
   };

@@ -2,7 +2,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import Database from 'libsql';
 import { memoryIdempotencyStore, systemClock } from 'pulsework';
-import { sqliteEffects, sqliteOutbox, sqliteWorkflowStore } from 'pulsework/sqlite';
+import { sqliteEffects, sqliteOutbox, sqliteWorkflowStore, type SqliteDatabase } from 'pulsework/sqlite';
 import { seeded } from '../../support/seeded.js';
 import { buildConfig, type Application } from './application.js';
 
@@ -16,10 +16,10 @@ export default buildConfig(application, {
     const outbox = sqliteOutbox({ database });
     return {
       outbox,
-      effects: sqliteEffects({ database }),
+      effects: sqliteEffects({ path: 'shop.db', driver: Database }),
       add(message, transaction) {
         if (transaction === undefined) database.transaction(() => outbox.add(database, message))();
-        else outbox.add(database, message);
+        else outbox.add(transaction as SqliteDatabase, message);
       },
     };
   },

@@ -297,6 +297,7 @@ const orderedNack = { 'handler.orderedNegativeAck': ['best-effort', 'required'] 
 export const CONFLICTS: readonly Rule[] = [
   { 'handler.ordering': ['key'], 'handler.type': [UNSET, 'shared'] },
   { 'handler.ordering': ['partition'], 'handler.type': [UNSET, 'shared', 'key-shared'] },
+  { 'handler.type': ['key-shared'], ...isUnset('handler.ordering') },
   { 'handler.onDeadLetter': ['block-key'], 'handler.ordering': [UNSET, 'none'] },
   { 'handler.deadLetter': ['block'], ...ordered },
   { ...orderedNack, ...except('handler.type', 'key-shared') },

@@ -1,6 +1,7 @@
 // The application of the drills: the guide's config, with handlers and workflows added as its comment says.
 import type pg from 'pg';
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -118,7 +119,12 @@ export function openShop(settings: ShopSettings): { readonly config: PulseworkCo
 }
 
 function keylessHandler({ orders, pool }: GuideExports): HandlerDefinition {
-  const inbox = effects(orders, { store: postgresEffects({ pool }), ttlMs: days(30) });
+  const inbox = effects(orders, {
+    key: brokerMessageKey,
+    scope: 'orders',
+    store: postgresEffects({ pool }),
+    ttlMs: days(30),
+  });
   return defineHandler({
     name: 'count',
     source: orders,

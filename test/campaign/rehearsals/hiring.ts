@@ -170,6 +170,7 @@ function workflows(world: World) {
 export function release(world: World): PulseworkConfig {
   const once = pw.idempotent(timesheets, {
     key: ({ payload }) => payload.sheetId,
+    scope: 'timesheets',
     store: world.idempotency,
     ttlMs: days(30),
   });

@@ -130,6 +130,7 @@ function workflows(world: World) {
 export function release(world: World): PulseworkConfig {
   const once = idempotent(premiums, {
     key: ({ payload }) => payload.paymentId,
+    scope: 'premiums',
     store: world.idempotency,
     ttlMs: days(7),
   });

@@ -78,7 +78,12 @@ const tick = api.defineWorkflow({
 
 const ttlMs = api.days(1);
 const outbox = api.postgresOutbox(database);
-const inbox = api.effects(topicOf('orders'), { store: api.postgresEffects(database), scope: 'bill', ttlMs });
+const inbox = api.effects(topicOf('orders'), {
+  key: ({ topic, originId }) => `${topic} ${originId}`,
+  store: api.postgresEffects(database),
+  scope: 'bill',
+  ttlMs,
+});
 const bill = api.defineHandler({
   ...on('orders', 'bill'),
   retryTopic: 'late-orders',
@@ -99,6 +104,7 @@ const recorder = (source: string, step: string) =>
     ...on(source, step),
     idempotent: api.idempotent(topicOf(source), {
       key: byOrder.id,
+      scope: 'once',
       store: api.postgresIdempotencyStore(database),
       ttlMs,
     }),

@@ -12,6 +12,7 @@ import {
   type Outcome,
 } from '../../../src/index.js';
 import type { Job, JobLedger } from './job-ledger.js';
+import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 
 export const SINGLES = topic<Job>('soak-singles');
 export const KEYED = topic<Job>('soak-keyed');
@@ -65,7 +66,7 @@ export function soakHandlers(ledger: JobLedger, seen: (delivery: Delivery) => vo
       name: 'batched',
       source: BATCHED,
       batch: { maxMessages: 20, maxWaitMs: 10 },
-      handle: (deliveries) => Promise.all(deliveries.map(async (delivery) => caught(() => handle(delivery)))),
+      handle: (deliveries) => awaitOutcomeOfEach(deliveries, (delivery) => caught(() => handle(delivery))),
     }),
     defineHandler({ name: 'receipts', source: RECEIPTS, subscription: SUBSCRIPTION, handle: ended('receipt') }),
     defineHandler({ name: 'letters', source: LETTERS, subscription: SUBSCRIPTION, handle: ended('letter') }),

@@ -117,6 +117,7 @@ export const SET_UPS = {
     timeoutMs,
     idempotent: idempotent({
       key: ({ payload }) => String(payload),
+      scope: 'once',
       store: memoryIdempotencyStore(),
       ttlMs: minutes(600),
     }),

@@ -49,7 +49,12 @@ function createHandlers(ledger: Ledger): HandlerDefinition[] {
     (name: string) =>
     ({ payload }: { readonly payload: string }) =>
       ledger.call(name, payload) ? success() : poison('down');
-  const once = idempotent<string>({ key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: days(1) });
+  const once = idempotent<string>({
+    key: ({ payload }) => payload,
+    scope: 'once',
+    store: memoryIdempotencyStore(),
+    ttlMs: days(1),
+  });
   return [
     defineHandler({ ...named('mail'), handle: sender('mail') }),
     defineHandler({ ...named('bill'), idempotent: once, handle: sender('bill') }),

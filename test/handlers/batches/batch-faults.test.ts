@@ -16,6 +16,7 @@ import { BatchWorld } from '../../support/fixtures/batch-world.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
 import { unhandledDuring } from '../../support/unhandled.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 /** Two attempts, each with five calls to split the batch of three and one call for the fourth message. */
 const CALLS = 12;
@@ -138,7 +139,7 @@ describe('an ordered batch with a message that blocks its key', () => {
     const world = new BatchWorld();
     const cut = new CutTransport(embedded({ broker: world.broker }));
     const runtime = await world.startBatches(
-      (all) => all.map(({ payload }) => (payload === 'k1' ? poison('x') : success())),
+      (all) => outcomeOfEach(all, ({ payload }) => (payload === 'k1' ? poison('x') : success())),
       { type: 'key-shared', ordering: 'key', onDeadLetter: 'block-key', runtime: { transport: cut.transport } },
     );
     await world.publishAll('k1 k2 o1 o2', true);
@@ -167,7 +168,9 @@ describe('a batch handler with a retry topic, at the maxHeld limit on waiting re
     await world.startBatches(
       (all) => {
         runs += all.length;
-        return all.map(({ payload, attempt }) => (payload.endsWith('0') || attempt === 3 ? success() : retry()));
+        return outcomeOfEach(all, ({ payload, attempt }) =>
+          payload.endsWith('0') || attempt === 3 ? success() : retry(),
+        );
       },
       {
         batch: { maxMessages: 50, maxWaitMs: 20 },

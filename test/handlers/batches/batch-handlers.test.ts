@@ -17,6 +17,7 @@ import {
 import { Handler, Subscribe } from '../../../decorators/index.js';
 import { BatchWorld, orders, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach, pairedWith } from '../../support/outcome-of-each.js';
 
 const receipts = topic('receipts');
 let world: BatchWorld;
@@ -109,7 +110,9 @@ describe('a batch handler', () => {
         return delivery.payload === 'c' ? skip('seen') : outcome;
       },
     };
-    await world.startBatches(() => [success(), retry(), poison('bad')], { runtime: { plugins: [plugin] } });
+    await world.startBatches((all) => pairedWith(all, [success(), retry(), poison('bad')]), {
+      runtime: { plugins: [plugin] },
+    });
     await world.publishAll('a b c');
     await world.clock.advanceBy(0);
 
@@ -121,7 +124,7 @@ describe('a batch handler', () => {
 describe("each message in a batch handler's batch", () => {
   it('is settled by its own outcome and counts its own attempts', async () => {
     await world.startBatches((all) =>
-      all.map(({ payload }) => (payload === 'b' ? retry() : payload === 'c' ? poison('bad') : success())),
+      outcomeOfEach(all, ({ payload }) => (payload === 'b' ? retry() : payload === 'c' ? poison('bad') : success())),
     );
     await world.publishAll('a b c');
     await world.clock.advanceBy(500);
@@ -150,38 +153,19 @@ describe("each message in a batch handler's batch", () => {
     expect(await world.deadLetterPayloads()).toEqual(['a', 'b', 'c']);
   });
 
-  it('acknowledges no failed message if it returns outcomes for a filtered list', async () => {
-    const stored = new Set<string>();
-    const store = ({ payload, attempt }: Delivery<string>): Outcome => {
-      if (payload === 'b' && attempt === 1) return retry('locked');
-      stored.add(payload);
-      return success();
-    };
-    await world.startBatches((all) => all.filter(({ payload }) => payload !== 'test').map(store), {
+  it('stays unacknowledged, and the worker stops, if the handler returns an array', async () => {
+    const runtime = await world.startBatches((all) => all.map(() => success()) as never, {
       onError: [on(Error, ({ message }) => skip(message))],
     });
-    await world.publishAll('test b c');
+    await world.publishAll('a b c');
     await world.clock.advanceBy(seconds(5));
 
-    expect([...stored].sort()).toEqual(['b', 'c']);
-    expect(await world.deadLetterPayloads()).toEqual(['test']);
-    expect(world.log.find(({ level }) => level === 'error')).toMatchObject({
-      message: 'a batch handler returned a wrong number of outcomes',
-      fields: { error: { code: 'HANDLER_RETURNED_NO_OUTCOME' } },
-    });
+    await expect(runtime.closed).rejects.toMatchObject({ cause: { code: 'HANDLER_RETURNED_NO_OUTCOME' } });
+    expect([world.batches, world.backlog('orders', 's')]).toEqual([['a#1 b#1 c#1'], 3]);
   });
 
-  it.each([1, 4])('is split without using an attempt if it returns %i outcomes for 3 deliveries', async (count) => {
-    await world.startBatches(({ length }) => Array.from({ length: length === 3 ? count : length }, () => success()));
-    await world.publishAll('a b c');
-    await world.clock.advanceBy(0);
-
-    expect(world.batches).toEqual(['a#1 b#1 c#1', 'a#1 b#1', 'c#1']);
-    expect(world.settled).toEqual(['success#1', 'success#1', 'success#1']);
-  });
-
-  it('is not split if it fills the rest of its array with defer()', async () => {
-    await world.startBatches((all) => all.map((_, at) => (at === 0 ? success() : defer(100))));
+  it('is not split if it defers the deliveries that it has not processed', async () => {
+    await world.startBatches((all) => outcomeOfEach(all, (_, at) => (at === 0 ? success() : defer(100))));
     await world.publishAll('a b c');
     await world.clock.advanceBy(seconds(1));
 
@@ -216,7 +200,7 @@ describe("each message in a batch handler's batch", () => {
   });
 
   it('publishes its own outgoing messages with distinct ids', async () => {
-    await world.startBatches((all) => all.map(({ payload }) => success(receipts.message(payload))));
+    await world.startBatches((all) => outcomeOfEach(all, ({ payload }) => success(receipts.message(payload))));
     await world.publishAll('a b c');
     await world.clock.advanceBy(0);
     const sent = await world.read('receipts');
@@ -236,7 +220,7 @@ describe("each message in a batch handler's batch", () => {
 
   it('is retried without the acknowledged messages that arrived in the same producer batch', async () => {
     await world.startBatches((all) =>
-      all.map(({ payload, attempt }) => (payload === 'b' && attempt === 1 ? retry() : success())),
+      outcomeOfEach(all, ({ payload, attempt }) => (payload === 'b' && attempt === 1 ? retry() : success())),
     );
     await world.publishBatch('orders', ['a', 'b', 'c']);
     await world.clock.advanceBy(seconds(5));
@@ -273,7 +257,7 @@ describe('a batch handler with key ordering', () => {
 
   it('blocks only the key of a failed message', async () => {
     await world.startBatches(
-      (all) => all.map(({ payload, attempt }) => (payload === 'a1' && attempt === 1 ? retry() : success())),
+      (all) => outcomeOfEach(all, ({ payload, attempt }) => (payload === 'a1' && attempt === 1 ? retry() : success())),
       { ...ordered, batch: { maxMessages: 10 } },
     );
     await world.publishAll('a1 b1 a2 b2', true);
@@ -290,9 +274,9 @@ it('a decorated batch method is called on its class instance', async () => {
     readonly shop = 'corner';
 
     @Subscribe(orders, { batch: { maxMessages: 2 } })
-    charge(all: Orders): Outcome[] {
+    charge(all: Orders) {
       seen.push(`${this.shop}: ${all.map(({ payload }) => payload).join(' ')}`);
-      return all.map(() => success());
+      return outcomeOfEach(all, () => success());
     }
   }
   await world.start({ handlers: [Billing] });

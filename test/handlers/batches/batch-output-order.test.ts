@@ -1,18 +1,11 @@
 // A batch handler with `concurrency: 1` publishes in input order, although its deliveries are in progress together.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
-import {
-  idempotent,
-  memoryIdempotencyStore,
-  seconds,
-  success,
-  topic,
-  type AttemptStore,
-  type Outcome,
-} from '../../../src/index.js';
+import { idempotent, memoryIdempotencyStore, seconds, success, topic, type AttemptStore } from '../../../src/index.js';
 import { memoryAttemptStore } from '../../../src/testing.js';
 import { BatchWorld, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));
@@ -21,8 +14,8 @@ afterEach(() => world.end());
 const out = topic('out');
 const ONE_AT_A_TIME = { type: 'failover', concurrency: 1 } as const;
 
-function forward(orders: Orders): Outcome[] {
-  return orders.map(({ payload }) => success(out.message(payload, { key: 'k' })));
+function forward(orders: Orders) {
+  return outcomeOfEach(orders, ({ payload }) => success(out.message(payload, { key: 'k' })));
 }
 
 async function finalOutput(): Promise<string> {
@@ -50,7 +43,9 @@ it('an outgoing message whose validator is slow is not overtaken', async () => {
   const validated = topic('out', { payload: z.string().refine(isValid) });
   await world.startBatches(
     (orders) =>
-      orders.map(({ payload }) => success((payload === 'a3' ? out : validated).message(payload, { key: 'k' }))),
+      outcomeOfEach(orders, ({ payload }) =>
+        success((payload === 'a3' ? out : validated).message(payload, { key: 'k' })),
+      ),
     ONE_AT_A_TIME,
   );
 
@@ -95,7 +90,7 @@ function idempotentWithSlow(method: 'claim' | 'record', delayMs: number) {
   const latency = (call: typeof method): Promise<void> => world.wait(call === method && calls++ === 0 ? delayMs : 0);
   store.claim = (...args) => latency('claim').then(() => claim(...args));
   store.record = (...args) => latency('record').then(() => record(...args));
-  return idempotent({ key: ({ payload }) => String(payload), store, ttlMs: seconds(60) });
+  return idempotent({ key: ({ payload }) => String(payload), scope: 'once', store, ttlMs: seconds(60) });
 }
 
 it.for([
@@ -126,7 +121,7 @@ it('with "idempotent", an outgoing message whose validator hangs holds up the ot
     name === 'a1' ? new Promise(() => undefined) : Promise.resolve(true);
   const validated = topic('out', { payload: z.string().refine(isValid) });
   const timeouts = { timeoutMs: 100, abandonAfterMs: 100 };
-  await world.startBatches((orders) => orders.map(({ payload }) => success(validated.message(payload))), {
+  await world.startBatches((orders) => outcomeOfEach(orders, ({ payload }) => success(validated.message(payload))), {
     ...ONE_AT_A_TIME,
     ...timeouts,
     idempotent: idempotentWithSlow('record', 0),

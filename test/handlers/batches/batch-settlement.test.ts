@@ -15,6 +15,7 @@ import {
 import { beforeEachSend } from '../../support/fakes/before-each-send.js';
 import { BatchWorld, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 class TransactionalWorld extends BatchWorld {
   override readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
@@ -25,9 +26,11 @@ beforeEach(() => void (world = new TransactionalWorld()));
 afterEach(() => world.end());
 
 const out = topic('out', { payload: z.string().refine((text) => !text.includes('bad')) });
-const forward = (orders: Orders) => orders.map(({ payload }) => success(out.message(payload, { key: 'k' })));
+const forward = (orders: Orders) => outcomeOfEach(orders, ({ payload }) => success(out.message(payload, { key: 'k' })));
 const summarise = (orders: Orders) =>
-  orders.map((_, i) => (i > 0 ? success() : success(out.message(orders.map(({ payload }) => payload).join('+')))));
+  outcomeOfEach(orders, (_, i) =>
+    i > 0 ? success() : success(out.message(orders.map(({ payload }) => payload).join('+'))),
+  );
 
 function failingWhen(fails: (value: unknown) => boolean) {
   const error = new TransportError('CONNECTION_LOST', 'unavailable', { retriable: true });
@@ -73,7 +76,12 @@ it.each([
 });
 
 const once = () =>
-  idempotent<string>({ key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: minutes(60) }) as never;
+  idempotent<string>({
+    key: ({ payload }) => payload,
+    scope: 'once',
+    store: memoryIdempotencyStore(),
+    ttlMs: minutes(60),
+  }) as never;
 
 it.each([
   ['is invalid', 'bad', {}],
@@ -156,7 +164,7 @@ it('a plugin whose lock goes to a later message first neither stops nor reorders
 it('a transaction keeps the order of a key whose messages use different producers', async () => {
   const compressed = topic('out', { producer: { compression: 'zlib' } });
   const messages = [out, compressed, out].map((target, i) => target.message(`${i}`, { key: 'k' }));
-  await world.startBatches(() => [success(...messages)], { transactional: true });
+  await world.startBatches((all) => outcomeOfEach(all, () => success(...messages)), { transactional: true });
   await world.publishAll('a');
 
   expect(await output()).toEqual(['0', '1', '2']);

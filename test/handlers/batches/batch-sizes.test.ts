@@ -13,6 +13,7 @@ import {
 } from '../../../src/index.js';
 import { memoryAttemptStore, testFleet } from '../../../src/testing.js';
 import { BatchWorld, orders } from '../../support/fixtures/batch-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 function names(count: number): string[] {
   return Array.from({ length: count }, (_, index) => `m${index}`);
@@ -81,7 +82,7 @@ describe('a batch of four that a crash interrupts, with an attempt store', () =>
               const call = calls.push(`${payloads.length} in attempt ${deliveries[0]?.attempt}`);
               await worker.sleep(100);
               const outcome = decide(call, payloads);
-              if (outcome !== 'crash') return payloads.map(() => outcome);
+              if (outcome !== 'crash') return outcomeOfEach(deliveries, () => outcome);
               crashes += 1;
               return worker.crash();
             },

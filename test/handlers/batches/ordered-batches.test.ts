@@ -14,6 +14,7 @@ import {
 } from '../../../src/index.js';
 import { BatchWorld, type Orders } from '../../support/fixtures/batch-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 let world: BatchWorld;
 beforeEach(() => void (world = new BatchWorld()));
@@ -64,7 +65,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])(
 
     it("a key's messages that follow a failed message are rerun after its retry, without counting an attempt", async () => {
       const handle = (all: Orders) =>
-        all.map(({ payload, attempt }) => (payload === 'a2' && attempt === 1 ? retry() : success()));
+        outcomeOfEach(all, ({ payload, attempt }) => (payload === 'a2' && attempt === 1 ? retry() : success()));
       const [first, ...later] = await run(handle);
       expect([first, later.join(' ')]).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a2#2 a3#1 a4#1']);
       expect(world.settled).toEqual(['success#1', 'retry#1', 'success#2', 'success#1', 'success#1']);
@@ -81,16 +82,16 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])(
     });
 
     it('successful messages that follow a dead-lettered message in the batch are acknowledged without running again', async () => {
-      expect(await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())))).toHaveLength(
-        1,
-      );
+      expect(
+        await run((all) => outcomeOfEach(all, ({ payload }) => (payload === 'a2' ? poison('bad') : success()))),
+      ).toHaveLength(1);
       expect(world.settled).toEqual(['success#1', 'poison#1', 'success#1', 'success#1']);
     });
 
     it('untried messages do not use an attempt when the message before them is dead-lettered', async () => {
       const stopAtA2 = (all: Orders) => {
         const failed = all.findIndex(({ payload }) => payload === 'a2');
-        return all.map((_, index) => (failed >= 0 && index >= failed ? retry() : success()));
+        return outcomeOfEach(all, (_, index) => (failed >= 0 && index >= failed ? retry() : success()));
       };
       const [first, ...later] = await run(stopAtA2, { redelivery: { maxDeliveries: 1 } });
       expect([first, later.join(' ')]).toEqual(['a1#1 a2#1 a3#1 a4#1', 'a3#1 a4#1']);
@@ -98,7 +99,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])(
     });
 
     it("a failed message that blocks its key stays in the backlog with the key's later messages", async () => {
-      await run((all) => all.map(({ payload }) => (payload === 'a2' ? poison('bad') : success())), {
+      await run((all) => outcomeOfEach(all, ({ payload }) => (payload === 'a2' ? poison('bad') : success())), {
         onDeadLetter: 'block-key',
       });
       expect(world.backlog('orders', 's')).toBe(3);
@@ -112,7 +113,7 @@ describe.each<HandlerOptions>([BY_PARTITION, BY_KEY])(
 
     it('outgoing messages are published in key order', async () => {
       const out = topic<string>('out');
-      await run((all) => all.map(({ payload }) => success(out.message(payload))));
+      await run((all) => outcomeOfEach(all, ({ payload }) => success(out.message(payload))));
       expect((await world.read('out')).map(payloadOf)).toEqual(['a1', 'a2', 'a3', 'a4']);
     });
   },
@@ -124,7 +125,12 @@ it.each<[HandlerOptions, string]>([
   [
     {
       ...BY_KEY,
-      idempotent: idempotent({ store: memoryIdempotencyStore(), key: ({ originId }) => originId, ttlMs: hours(1) }),
+      idempotent: idempotent({
+        scope: 'once',
+        store: memoryIdempotencyStore(),
+        key: ({ originId }) => originId,
+        ttlMs: hours(1),
+      }),
     },
     'cannot be combined with "idempotent"',
   ],

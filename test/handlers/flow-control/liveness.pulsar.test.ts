@@ -147,12 +147,15 @@ test('delayed Key_Shared messages reach an idle worker although 500 for a full w
   const keyByWorker = new Map<string, string | undefined>();
   const ran = new Set<unknown>();
   const worker = (name: string, start: number, end: number) =>
-    handlerOf({ type: 'key-shared', consumer: { stickyRanges: [{ start, end }] } }, ({ key, payload }) => {
-      if (payload === 'probe') keyByWorker.set(name, key);
-      else if (name === 'full') return busy.opened;
-      else ran.add(payload);
-      return success();
-    });
+    handlerOf(
+      { type: 'key-shared', ordering: 'none', consumer: { stickyRanges: [{ start, end }] } },
+      ({ key, payload }) => {
+        if (payload === 'probe') keyByWorker.set(name, key);
+        else if (name === 'full') return busy.opened;
+        else ran.add(payload);
+        return success();
+      },
+    );
   await start([worker('full', 0, 32_767)]);
   await start([worker('idle', 32_768, 65_535)]);
   for (const n of range(8)) await input.publish('probe', { key: `k${n}` });

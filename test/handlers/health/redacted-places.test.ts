@@ -6,6 +6,7 @@ import { NestFactory } from '@nestjs/core';
 import { Container, inject, postConstruct } from 'inversify';
 import {
   RuntimeRef,
+  brokerMessageKey,
   defineHandler,
   dependencyDown,
   effects,
@@ -232,7 +233,7 @@ describe.each(Object.entries(RULES))('in a handler with %s', (_, rules) => {
   }
 
   const remembered = (key = (): string => 'A-1'): HandlerOptions => ({
-    idempotent: idempotent({ store: memoryIdempotencyStore(), key, ttlMs: hours(1) }),
+    idempotent: idempotent({ scope: 'once', store: memoryIdempotencyStore(), key, ttlMs: hours(1) }),
   });
   const poisoned = (): Outcome => poison('unknown order');
 
@@ -252,7 +253,15 @@ describe.each(Object.entries(RULES))('in a handler with %s', (_, rules) => {
     'an idempotent handler': () => billing(fail, remembered()),
     'a handler with effects': () => {
       const store = memoryOutbox({ clock: world.clock }).effects();
-      return { handlers: [defineHandler({ ...identity, effects: effects({ store, ttlMs: hours(1) }), handle: fail })] };
+      return {
+        handlers: [
+          defineHandler({
+            ...identity,
+            effects: effects({ key: brokerMessageKey, scope: 'inbox', store, ttlMs: hours(1) }),
+            handle: fail,
+          }),
+        ],
+      };
     },
     'the handler after its timeout': () => billing(failLate, { timeoutMs: 1_000 }),
     'fairness.by': () => billing(() => success(), { fairness: { by: fail, maxConcurrent: 1 } }),

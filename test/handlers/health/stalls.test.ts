@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import {
+  brokerMessageKey,
   defineHandler,
   effects,
   idempotent,
@@ -153,7 +154,7 @@ describe('a failing store', () => {
     async (method) => {
       const world = new World();
       const store = memoryIdempotencyStore();
-      const once = idempotent({ store, key: ({ originId }) => originId, ttlMs: 3_600_000 });
+      const once = idempotent({ scope: 'once', store, key: ({ originId }) => originId, ttlMs: 3_600_000 });
       const worker = await start(world, { handlers: [defineHandler({ ...BILLING, idempotent: once })] });
       const free = fillDisk(store, method);
       await world.publish('orders', 1);
@@ -168,7 +169,12 @@ describe('a failing store', () => {
     const world = new World();
     const store = memoryOutbox({ clock: world.clock }).effects();
     const worker = await start(world, {
-      handlers: [defineHandler({ ...BILLING, effects: effects({ store, ttlMs: 3_600_000 }) })],
+      handlers: [
+        defineHandler({
+          ...BILLING,
+          effects: effects({ key: brokerMessageKey, scope: 'inbox', store, ttlMs: 3_600_000 }),
+        }),
+      ],
     });
     const free = fillDisk(store, 'begin');
     await world.publish('orders', 1);

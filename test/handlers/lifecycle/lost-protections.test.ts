@@ -3,6 +3,7 @@ import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
 import {
   ConnectionFailure,
+  brokerMessageKey,
   causedBy,
   days,
   defineHandler,
@@ -34,7 +35,12 @@ const subscription = 'billing';
 const outageOf = (...errors: (abstract new () => Error)[]) => [{ dependency: 'bank', errors }];
 const outage = outageOf(Down);
 const audit = { name: 'audit' };
-const guard = idempotent({ store: memoryIdempotencyStore(), key: ({ originId }) => originId, ttlMs: days(1) });
+const guard = idempotent({
+  scope: 'once',
+  store: memoryIdempotencyStore(),
+  key: ({ originId }) => originId,
+  ttlMs: days(1),
+});
 
 /** The `dropped` and `hidden` items of all warnings, or the message of any other. */
 async function warningsOf(config: Pick<RuntimeOptions, 'handlers' | 'onError' | 'plugins'>): Promise<unknown[]> {
@@ -178,7 +184,7 @@ it.each(REPLACING_LEVELS)('names the options from $place that $declare.name leav
 });
 
 describe.each(REPLACING_LEVELS)('a handler of $declare.name', ({ declare, place }) => {
-  const inbox = effects({ store: memoryOutbox().effects(), ttlMs: days(1) });
+  const inbox = effects({ key: brokerMessageKey, scope: 'inbox', store: memoryOutbox().effects(), ttlMs: days(1) });
 
   it.each<{ outer: HandlerOptions; lost: string; remedy: string }>([
     { outer: { idempotent: guard }, lost: 'idempotent', remedy: 'idempotent: undefined' },

@@ -96,7 +96,7 @@ it('a runtime does not warn about its own topics, or about one that the applicat
 
 it('the error about an option from another copy names that cause', async () => {
   const store = own.memoryIdempotencyStore();
-  const idempotent = other.idempotent({ key: () => 'a', store, ttlMs: 1_000 });
+  const idempotent = other.idempotent({ key: () => 'a', scope: 'once', store, ttlMs: 1_000 });
 
   await expect(start([handler('billing', { idempotent })])).rejects.toThrow(
     /must be created with idempotent\(\), got an instance of \w+; it seems to come from another copy.*pnpm dedupe/,

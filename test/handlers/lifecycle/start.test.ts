@@ -205,7 +205,7 @@ describe('option validation at start', () => {
 
   it('rejects an idempotent() created for a different topic than the handler consumes', async () => {
     const store = memoryIdempotencyStore();
-    const guard = idempotent(orders, { key: ({ payload }) => payload.id, store, ttlMs: 1_000 });
+    const guard = idempotent(orders, { key: ({ payload }) => payload.id, scope: 'orders', store, ttlMs: 1_000 });
     const problems = await problemsOf({
       handlers: [
         handler('a', { idempotent: guard }),

@@ -19,7 +19,14 @@ it.each(['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'])(
       world.start({
         handlers: [
           defineHandler({
-            ...{ name: 'files', source: topic('files'), subscription: 's', type: 'key-shared', prefetch: 2 },
+            ...{
+              name: 'files',
+              source: topic('files'),
+              subscription: 's',
+              type: 'key-shared',
+              ordering: 'none',
+              prefetch: 2,
+            },
             handle: ({ payload, attempt }) => {
               runs.push(`process ${process}: ${String(payload).slice(0, 5)}#${attempt}`);
               return success();

@@ -69,7 +69,7 @@ async function fatesOf(handlers: RuntimeOptions['handlers'], messages: [unknown,
 describe('startup', () => {
   const paid = { when: { type: 'paid' } };
   const created = { when: { type: 'created' } };
-  const once = () => idempotent({ key: () => 'k', store: memoryIdempotencyStore(), ttlMs: days(1) });
+  const once = () => idempotent({ key: () => 'k', scope: 'once', store: memoryIdempotencyStore(), ttlMs: days(1) });
 
   it.each([
     [[paid, { when: { type: ['created', 'paid'] } }], 'route 1 and route 2 both match field "type" with "paid"'],
@@ -195,7 +195,7 @@ describe('unmatched messages', () => {
 });
 
 it('keeps the keys of a minified class when the class and its methods are renamed', async () => {
-  const once = idempotent({ key: () => 'k', store: memoryIdempotencyStore(), ttlMs: days(1) });
+  const once = idempotent({ key: () => 'k', scope: 'once', store: memoryIdempotencyStore(), ttlMs: days(1) });
   const ran: string[] = [];
   for (const name of ['a', 'b']) {
     const minified = Object.defineProperty(class {}, 'name', { value: name });

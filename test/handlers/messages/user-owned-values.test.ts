@@ -1,5 +1,5 @@
 // User code may change, reuse or transfer what it receives and returns, without harming a retry, a letter or another message.
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import {
   bytesCodec,
   defineHandler,
@@ -11,10 +11,10 @@ import {
   topic,
   type Codec,
   type Delivery,
-  type Outcome,
   type Plugin,
 } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const common = { name: 'h', subscription: 's', redelivery: { maxDeliveries: 3, backoff: fixedBackoff(10) } };
 const bytesIn = topic('in', { codec: bytesCodec });
@@ -143,84 +143,11 @@ it.for([
     source: 'in',
     batch: { maxMessages: 3 },
     handle: (deliveries) =>
-      change(deliveries as Delivery[]).map(({ payload }) => (payload === 3 ? poison('no') : success())),
+      outcomeOfEach(change(deliveries as Delivery[]), ({ payload }) => (payload === 3 ? poison('no') : success())),
   });
   await world.start({ handlers: [handler] });
   for (const payload of [3, 2, 1]) await world.publish('in', payload);
   await world.clock.advanceBy(seconds(1));
 
   expect((await world.deadLetters('in', 's')).map(payloadOf)).toEqual([3]);
-});
-
-type Answer = (delivery: Delivery) => Outcome;
-const sort = (deliveries: readonly Delivery[]) =>
-  (deliveries as Delivery[]).sort((a, b) => Number(a.payload) - Number(b.payload));
-const answerBeforeSorting = (deliveries: readonly Delivery[], answer: Answer): Outcome[] => {
-  const outcomes = deliveries.map(answer);
-  sort(deliveries);
-  return outcomes;
-};
-const answerAfterSorting = (deliveries: readonly Delivery[], answer: Answer) => sort(deliveries).map(answer);
-const forward: Answer = ({ payload }) => success(topic('out').message(payload));
-
-/** Publishes 4, 3, 2, 1 with one key. @returns the payloads of each call, in the order received. */
-async function runBatches(handle: (deliveries: readonly Delivery[]) => Outcome[], options = {}): Promise<unknown[][]> {
-  const calls: unknown[][] = [];
-  const handler = defineHandler({
-    ...common,
-    source: 'in',
-    batch: { maxMessages: 4 },
-    ...options,
-    handle: (deliveries) => (calls.push(deliveries.map(({ payload }) => payload)), handle(deliveries)),
-  });
-  world.broker.createSubscription('out', 'retention');
-  world.broker.createSubscription('in', 's');
-  for (const payload of [4, 3, 2, 1]) await world.publish('in', payload, { key: 'k' });
-  await world.start({ handlers: [handler] });
-  await world.clock.advanceBy(seconds(5));
-  expect(world.backlog('in', 's')).toBe(0);
-  return calls;
-}
-
-describe.for([
-  ['received', answerBeforeSorting],
-  ['sorted', answerAfterSorting],
-] as const)('a batch handler that sorts its array and answers in the %s order', ([, answerWith]) => {
-  const failing = (other: Answer) => (deliveries: readonly Delivery[]) =>
-    answerWith(deliveries, (delivery) => (delivery.payload === 3 ? poison('no') : other(delivery)));
-  const deadLetters = async () => (await world.deadLetters('in', 's')).map(payloadOf);
-
-  it('repeats only the messages whose outcome is in doubt', async () => {
-    expect(await runBatches(failing(() => success()))).toEqual([[4, 3, 2, 1], [3], [2]]);
-    expect(await deadLetters()).toEqual([3]);
-    expect(world.log.filter(({ message }) => message.includes('reordered its array'))).toHaveLength(1);
-  });
-
-  it('publishes each outgoing message once', async () => {
-    await runBatches(failing(forward));
-    expect([await deadLetters(), (await world.read('out')).map(payloadOf).sort()]).toEqual([[3], [1, 2, 4]]);
-  });
-
-  it('repeats the messages of a key in order', async () => {
-    const batch = { maxMessages: 4, maxMessagesPerKey: 4 };
-    const calls = await runBatches(
-      failing(() => success()),
-      { type: 'failover', ordering: 'key', batch },
-    );
-    expect([await deadLetters(), calls.flat().slice(-4)]).toEqual([[3], [4, 3, 2, 1]]);
-  });
-
-  it('is called once if every message succeeds', async () => {
-    expect(await runBatches((deliveries) => answerWith(deliveries, forward))).toHaveLength(1);
-  });
-});
-
-it('outgoing messages in the received order belong to their inputs, although the array was sorted', async () => {
-  await runBatches((deliveries) =>
-    answerBeforeSorting(deliveries, ({ originId }) => success(topic('out').message(originId))),
-  );
-
-  const outputs = await world.read('out');
-  expect(outputs).toHaveLength(4);
-  for (const output of outputs) expect(output.properties['pulsework-message-id']).toContain(payloadOf(output));
 });

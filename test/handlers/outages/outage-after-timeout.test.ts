@@ -68,7 +68,12 @@ const deadLetterCount = async (world: World) => (await world.deadLetters('orders
 
 describe.each(REPORTS)('a handler that %s after its timeout', (_, report) => {
   it.each(['plain', 'idempotent'])('uses no attempt until the dependency is back (%s)', async (kind) => {
-    const once = idempotent({ key: ({ payload }) => String(payload), store: memoryIdempotencyStore(), ttlMs: days(1) });
+    const once = idempotent({
+      key: ({ payload }) => String(payload),
+      scope: 'once',
+      store: memoryIdempotencyStore(),
+      ttlMs: days(1),
+    });
     const { world, state } = await start(report, kind === 'plain' ? {} : { idempotent: once });
     for (const order of ['a', 'b', 'c']) await world.publish('orders', order);
     await world.clock.advanceBy(minutes(3));

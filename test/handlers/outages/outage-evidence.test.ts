@@ -19,9 +19,10 @@ import { describe, expect, it, vi } from 'vitest';
 import { billing, orders, placeOrders } from '../../stories/support/shop.js';
 import { ids, running, startFleet } from '../../stories/support/story.js';
 import { define } from '../../support/workflow/fleet-tools.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const redelivery = { maxDeliveries: 2, backoff: fixedBackoff(seconds(1)) };
-const BY_PAYLOAD = { key: ({ payload }: Delivery) => String(payload), ttlMs: days(1) };
+const BY_PAYLOAD = { key: ({ payload }: Delivery) => String(payload), scope: 'charges', ttlMs: days(1) };
 const once = (store = memoryIdempotencyStore()) => ({ redelivery, idempotent: idempotent({ ...BY_PAYLOAD, store }) });
 const PAID = ids('paid', 6);
 
@@ -59,7 +60,7 @@ const inBatches = (charge: Charge, options: HandlerOptions) => ({
       source: orders,
       ...options,
       batch: { maxMessages: 4, maxWaitMs: 100 },
-      handle: (deliveries) => deliveries.map(charge),
+      handle: (deliveries) => outcomeOfEach(deliveries, charge),
     }),
   ],
 });

@@ -19,6 +19,7 @@ import { memoryAttemptStore } from '../../../src/testing.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { scattered } from '../../support/seeded.js';
+import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 
 class BankDown extends Error {}
 
@@ -59,7 +60,7 @@ class Storm {
     const common = { name, source: topic(name), subscription: 's', concurrency, ...RULE, ...kind };
     if (!batches) return defineHandler({ ...common, handle: (d) => this.ask(d) });
     const batch = { maxMessages: 3, maxWaitMs: 50 };
-    return defineHandler({ ...common, batch, handle: (all) => Promise.all(all.map((d) => this.ask(d))) });
+    return defineHandler({ ...common, batch, handle: (all) => awaitOutcomeOfEach(all, (d) => this.ask(d)) });
   }
 
   async ask({ attempt, handler }: Delivery): Promise<Outcome> {

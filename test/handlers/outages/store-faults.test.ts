@@ -118,6 +118,7 @@ describe.each(WAYS)('with an idempotency store that %s', (way) => {
       const faulty = new Faulty(memoryIdempotencyStore(), method, way);
       const once = idempotent({
         key: ({ payload }) => String(payload),
+        scope: 'once',
         store: faulty.store,
         ttlMs: hours(1),
         leaseMs: 900,

@@ -1,5 +1,14 @@
 // How `outbox.add` applies hooks, delays and the workflow codec, for prepared messages and with the relay elsewhere.
-import { defineHandler, effects, hours, success, topic, type OutgoingMessage, type Plugin } from 'pulsework';
+import {
+  brokerMessageKey,
+  defineHandler,
+  effects,
+  hours,
+  success,
+  topic,
+  type OutgoingMessage,
+  type Plugin,
+} from 'pulsework';
 import type { MemoryOutboxTransaction } from 'pulsework/testing';
 import { workflowEvents } from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
@@ -17,7 +26,12 @@ const PREPARED_OR_NOT = [
 /** An effects handler adds `message` to an outbox that another runtime relays. */
 async function relayFromHandler(message: OutgoingMessage, isPrepared: boolean, options: Partial<RuntimeOptions>) {
   const { world, outbox } = worldWithOutbox();
-  const inbox = effects<MemoryOutboxTransaction>({ store: outbox.effects(), ttlMs: hours(1) });
+  const inbox = effects<MemoryOutboxTransaction>({
+    key: brokerMessageKey,
+    scope: 'inbox',
+    store: outbox.effects(),
+    ttlMs: hours(1),
+  });
   const handler = defineHandler({
     name: 'bill',
     source: 'orders',

@@ -1,6 +1,6 @@
 // An outbox message stays in the trace of the code that added it.
 import { trace } from '@opentelemetry/api';
-import { days, defineHandler, effects, success, topic } from 'pulsework';
+import { brokerMessageKey, days, defineHandler, effects, success, topic } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';
 import { memoryOutbox } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
@@ -15,7 +15,7 @@ it('an outbox message continues the trace of the request or handler that added i
   const orders = topic('orders');
   const mails = topic('mails');
   const outbox = memoryOutbox({ clock: world.clock });
-  const once = effects(orders, { store: outbox.effects(), ttlMs: days(1) });
+  const once = effects(orders, { key: brokerMessageKey, scope: 'orders', store: outbox.effects(), ttlMs: days(1) });
   const charge = defineHandler({
     name: 'charge',
     source: orders,

@@ -21,6 +21,7 @@ import { testRuntime } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const commands = topic<{ type: 'refund' | 'view' }>('commands');
 let seen: string[];
@@ -90,8 +91,8 @@ it('names a route that a property chooses, and the method of each message in a b
     }
 
     @Subscribe('entries', { subscription: 'all', batch: { maxMessages: 2 } })
-    archive(deliveries: readonly Delivery[]): Outcome[] {
-      return deliveries.map(() => success());
+    archive(deliveries: readonly Delivery[]) {
+      return outcomeOfEach(deliveries, () => success());
     }
   }
   await using kit = await testRuntime({ handlers: [Ledger], plugins: [observer] });

@@ -1,5 +1,6 @@
 // The hooks that act on a message as it is created and before it is decoded.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -260,7 +261,12 @@ it('onCreate runs for the outbox messages of an effects handler, even if another
   const tx = outbox.begin();
   const done = (): Promise<void> => Promise.resolve();
   const begun = { kind: 'begun', transaction: { tx, commit: done, rollback: done } } as const;
-  const inbox = effects({ ttlMs: days(1), store: { name: 'memory', open: done, begin: () => Promise.resolve(begun) } });
+  const inbox = effects({
+    key: brokerMessageKey,
+    ttlMs: days(1),
+    scope: 'inbox',
+    store: { name: 'memory', open: done, begin: () => Promise.resolve(begun) },
+  });
   const handle = (): Outcome => (outbox.add(tx, replies.message('ok')), success());
   const { kit } = await start([stamp], {}, { handlers: [defineHandler({ ...reading, effects: inbox, handle })] });
 

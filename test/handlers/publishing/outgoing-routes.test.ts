@@ -128,7 +128,7 @@ it('"idempotent" runs the handler again after the broker rejects its output, and
       : undefined,
   );
   let runs = 0;
-  const once = idempotent({ key: () => 'order', store: memoryIdempotencyStore(), ttlMs: hours(9) });
+  const once = idempotent({ key: () => 'order', scope: 'once', store: memoryIdempotencyStore(), ttlMs: hours(9) });
   await world.start({
     transport,
     handlers: [defineHandler({ ...BASE, idempotent: once, handle: () => success(out.message(++runs)) })],

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { sleep } from '../../../src/core/base/waits.js';
 import {
   bytesCodec,
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -22,6 +23,7 @@ import {
 import { memoryOutbox } from '../../../src/testing.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 import { scattered } from '../../support/seeded.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const out = topic('out');
 const common = { name: 'h', source: 'in', subscription: 's' };
@@ -33,10 +35,20 @@ it.for([
   [
     'idempotent',
     () => ({
-      idempotent: idempotent({ key: ({ originId }) => originId, store: memoryIdempotencyStore(), ttlMs: days(1) }),
+      idempotent: idempotent({
+        key: ({ originId }) => originId,
+        scope: 'once',
+        store: memoryIdempotencyStore(),
+        ttlMs: days(1),
+      }),
     }),
   ],
-  ['effects', () => ({ effects: effects({ store: memoryOutbox().effects(), ttlMs: days(1) }) })],
+  [
+    'effects',
+    () => ({
+      effects: effects({ key: brokerMessageKey, scope: 'inbox', store: memoryOutbox().effects(), ttlMs: days(1) }),
+    }),
+  ],
 ] as const)('with "%s", an unavailable topic in runtime.publisher() uses no attempt', async ([, guard]) => {
   const attempts = new Set<number>();
   const handler = defineHandler({
@@ -121,7 +133,7 @@ describe('with "concurrency: 1"', () => {
           fault = world.broker.inject({ topics: ['out'], failPublish: { stored: false } });
           world.clock.setTimer(5, () => fault?.end());
         }
-        return deliveries.map(({ payload }) => success(out.message(payload)));
+        return outcomeOfEach(deliveries, ({ payload }) => success(out.message(payload)));
       },
     });
     let fault: { end(): void } | undefined;
@@ -144,7 +156,8 @@ describe('with "concurrency: 1"', () => {
         ...common,
         type: 'failover',
         batch: { maxMessages: outputs.length },
-        handle: (deliveries) => deliveries.map(({ payload }) => success(...(outputs[Number(payload)] ?? []))),
+        handle: (deliveries) =>
+          outcomeOfEach(deliveries, ({ payload }) => success(...(outputs[Number(payload)] ?? []))),
       });
       world.broker.createSubscription('out', 'retention');
       world.broker.createSubscription('in', 's');
@@ -203,7 +216,7 @@ describe('with "concurrency: 1"', () => {
       type: 'failover',
       batch: { maxMessagesPerKey: 10, maxWaitMs: 5 },
       async handle(deliveries) {
-        if (++calls > 1) return deliveries.map(({ payload }) => success(out.message(payload)));
+        if (++calls > 1) return outcomeOfEach(deliveries, ({ payload }) => success(out.message(payload)));
         await sleep(world.clock, 100);
         throw new Error('the first call fails');
       },
@@ -221,7 +234,8 @@ describe('with "concurrency: 1"', () => {
       ...common,
       concurrency: 1,
       batch: { maxMessages: 10, maxWaitMs: 1 },
-      handle: (deliveries) => sleep(world.clock, 10).then(() => deliveries.map(() => success(out.message(0)))),
+      handle: (deliveries) =>
+        sleep(world.clock, 10).then(() => outcomeOfEach(deliveries, () => success(out.message(0)))),
     });
     const runtime = await world.start({ handlers: [handler] });
     world.broker.createTopic('out');

@@ -26,7 +26,10 @@ describe('explain() predicts the retry schedule of a message that always fails',
     ['hold', { type: 'key-shared', ordering: 'key' }],
     ['local', { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' }],
     ['republish', { retryTopic: true, redelivery: { maxDeliveries: 4, backoff: fixedBackoff(hours(1)) } }],
-    ['republish', { retryTopic: true, type: 'key-shared', redelivery: { backoff: fixedBackoff(minutes(2)) } }],
+    [
+      'republish',
+      { retryTopic: true, type: 'key-shared', ordering: 'none', redelivery: { backoff: fixedBackoff(minutes(2)) } },
+    ],
     ['hold', { redelivery: { maxDeliveries: 3, backoff: () => Promise.reject(new Error('no number')) as never } }],
   ] as const)('for the strategy %s with %j', async (strategy, options) => {
     const world = new World();

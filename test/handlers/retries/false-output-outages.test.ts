@@ -14,6 +14,7 @@ import {
 } from 'pulsework';
 import { testFleet, type TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 class BlobStoreError extends Error {}
 
@@ -43,7 +44,7 @@ function startBilling(isRejected: (order: number) => boolean, { options, isBatch
   const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(seconds(2)) };
   const shared = { name: 'charge', subscription: 'billing', source: orders, redelivery, ...options };
   const handler = isBatch
-    ? defineHandler({ ...shared, batch: { maxMessages: 4 }, handle: (deliveries) => deliveries.map(charge) })
+    ? defineHandler({ ...shared, batch: { maxMessages: 4 }, handle: (deliveries) => outcomeOfEach(deliveries, charge) })
     : defineHandler({ ...shared, handle: charge });
   const onError = [on(BlobStoreError, () => dependencyDown('blobs'))];
   return testFleet(({ sleep }) => ({ handlers: [handler], plugins: [blobs(sleep)], onError }), { workers: 1 });

@@ -31,6 +31,7 @@ import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { unhandledDuring } from '../../support/unhandled.js';
 import { scattered } from '../../support/seeded.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
+import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 
 const MESSAGES = 40;
 const MAX_DELIVERIES = 5;
@@ -71,7 +72,7 @@ class Storm {
     const handler =
       batch === undefined
         ? defineHandler({ ...common, handle: (d) => this.handle(d) })
-        : defineHandler({ ...common, batch, handle: (all) => Promise.all(all.map((d) => this.handle(d))) });
+        : defineHandler({ ...common, batch, handle: (all) => awaitOutcomeOfEach(all, (d) => this.handle(d)) });
     return this.world.start({
       transport: this.cut.transport,
       random: this.random,
@@ -98,6 +99,7 @@ class Storm {
         ? {
             idempotent: idempotent({
               key: ({ payload }) => String(payload),
+              scope: 'once',
               store: this.store,
               ttlMs: hours(24),
               leaseMs: seconds(3),

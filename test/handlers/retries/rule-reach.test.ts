@@ -37,6 +37,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { tagErrorAsOutage } from '../../../src/runtime/base/publish-failure.js';
 import { billing, orders, receipts } from '../../stories/support/shop.js';
 import { refusedFetch } from '../../support/servers/http-service.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 class Down extends Error {}
 
@@ -96,7 +97,12 @@ describe.each(['aroundPublish', 'onCreate'] as const)('an error of %s for the ou
     {
       name: 'a rule of an idempotent handler',
       options: {
-        idempotent: idempotent({ store: memoryIdempotencyStore(), key: ({ originId }) => originId, ttlMs: days(1) }),
+        idempotent: idempotent({
+          scope: 'once',
+          store: memoryIdempotencyStore(),
+          key: ({ originId }) => originId,
+          ttlMs: days(1),
+        }),
       },
       config: [on(Down, pause)],
     },
@@ -118,7 +124,7 @@ describe.each(['aroundPublish', 'onCreate'] as const)('an error of %s for the ou
       subscription: 'billing',
       source: orders,
       batch: { maxMessages: 2 },
-      handle: (deliveries) => deliveries.map(({ payload }) => success(receipts.message(payload))),
+      handle: (deliveries) => outcomeOfEach(deliveries, ({ payload }) => success(receipts.message(payload))),
     });
     const plugins = [failingHook(hook, () => (isDown ? new Down() : undefined))];
     await using kit = await testRuntime({ handlers: [handler], plugins, onError: [on(Down, pause)] });
@@ -165,7 +171,7 @@ describe.each<{ name: string; rules: HandlerOptions }>([
   const validator: PulseworkStandardSchema<string> = {
     '~standard': { version: 1, vendor: 'test', validate: () => Promise.reject(new Down()) },
   };
-  const guard = idempotent({ store: memoryIdempotencyStore(), key: fail, ttlMs: days(1) });
+  const guard = idempotent({ scope: 'once', store: memoryIdempotencyStore(), key: fail, ttlMs: days(1) });
   const shared = { name: 'charge', subscription: 'billing', source: 'orders', handle: () => success(), ...rules };
   const checkedReceipts = topic('receipts', { payload: validator });
 
@@ -296,7 +302,7 @@ describe.each([ConnectionFailure, ServiceOutage])('a rule for $name', (errorClas
     const refusal = await refusedFetch();
     const store: IdempotencyStore = memoryIdempotencyStore();
     store.claim = () => Promise.reject(refusal);
-    const guard = idempotent({ store, key: ({ originId }) => originId, ttlMs: days(1) });
+    const guard = idempotent({ scope: 'once', store, key: ({ originId }) => originId, ttlMs: days(1) });
     await using kit = await testRuntime(billing(() => success(), { onError, idempotent: guard }));
 
     await kit.publish(orders, 'A');

@@ -138,7 +138,7 @@ describe('an outcome that the idempotency store cannot record', () => {
       record: (...args) => (failing.has('record') ? refuse() : real.record(...args)),
     };
     const charges: unknown[] = [];
-    const once = idempotent({ key: ({ originId }) => originId, store, ttlMs: days(1) });
+    const once = idempotent({ key: ({ originId }) => originId, scope: 'once', store, ttlMs: days(1) });
     const charge = handler('in', ({ payload }) => (charges.push(payload), success()), { idempotent: once, ...options });
     const runtime = await world.start({ handlers: [charge] });
     await publish('in', 3);

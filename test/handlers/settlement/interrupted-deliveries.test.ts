@@ -64,7 +64,12 @@ const RULES: readonly [string, ErrorRule][] = [
 
 describe('onError rules do not apply when the handling of a message is interrupted', () => {
   const remembered = () => ({
-    idempotent: idempotent({ key: ({ originId }) => originId, store: memoryIdempotencyStore(), ttlMs: hours(24) }),
+    idempotent: idempotent({
+      key: ({ originId }) => originId,
+      scope: 'once',
+      store: memoryIdempotencyStore(),
+      ttlMs: hours(24),
+    }),
   });
 
   it.each(RULES.flatMap(([name, rule]) => [false, true].map((keyed) => ({ name, rule, keyed }))))(
@@ -244,7 +249,13 @@ describe('after the runtime has closed', () => {
     world.endsEarly = true;
     const store = memoryIdempotencyStore();
     const runtime = await start(never, {
-      idempotent: idempotent({ key: ({ originId }) => originId, store, ttlMs: hours(1), leaseMs: hours(3) }),
+      idempotent: idempotent({
+        key: ({ originId }) => originId,
+        scope: 'once',
+        store,
+        ttlMs: hours(1),
+        leaseMs: hours(3),
+      }),
     });
     await world.publish('orders', 1);
     await world.clock.advanceBy(0);

@@ -150,7 +150,7 @@ describe('an idempotent handler', () => {
   function withStore(options: HandlerOptions = {}) {
     const store = memoryIdempotencyStore();
     const key = ({ payload }: Delivery): string => String(payload);
-    return { store, options: { ...options, idempotent: idempotent({ key, store, ttlMs: hours(1) }) } };
+    return { store, options: { ...options, idempotent: idempotent({ key, scope: 'once', store, ttlMs: hours(1) }) } };
   }
 
   it('applies an onError rule to a store error instead of pausing', async () => {

@@ -14,6 +14,7 @@ import {
   type Outcome,
 } from '../../../src/index.js';
 import { World } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const out = topic('out');
 const ordered = { ordering: 'key', concurrency: 4 } as const;
@@ -77,7 +78,7 @@ it('the newest value runs last if its batch outlasts a disconnect', async () => 
     async handle(deliveries) {
       applied.push(...deliveries.map(({ payload }) => payload).filter((payload) => payload !== 'failing'));
       if (applied.at(-1) === 'new') await sleep(world.clock, seconds(20));
-      return deliveries.map(({ payload, attempt }) =>
+      return outcomeOfEach(deliveries, ({ payload, attempt }) =>
         payload === 'failing' && attempt === 1 ? retryAfter(minutes(1)) : success(),
       );
     },
@@ -216,7 +217,7 @@ it.for([
   const handler =
     batch === undefined
       ? defineHandler({ ...common, handle: apply })
-      : defineHandler({ ...common, batch, handle: (deliveries) => deliveries.map(apply) });
+      : defineHandler({ ...common, batch, handle: (deliveries) => outcomeOfEach(deliveries, apply) });
   await world.start({ handlers: [handler] });
   await world.publish('in', 'old', { key: 'k' });
   if (newAfterMs > 0) await world.clock.advanceBy(newAfterMs);

@@ -313,7 +313,7 @@ describe.concurrent('a scalable topic', { timeout: TIMEOUT_MS }, () => {
     const { handler, state, publish } = recorder(scalable.name);
     const seen: number[] = [];
     const unordered = defineHandler({
-      ...{ name: 'unordered', source, subscription: 'unordered', type: 'key-shared' },
+      ...{ name: 'unordered', source, subscription: 'unordered', type: 'key-shared', ordering: 'none' },
       handle: ({ payload }) => (seen.push(payload), success()),
     });
     const { runtime } = await start(context, [handler, unordered]);

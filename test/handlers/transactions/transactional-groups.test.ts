@@ -27,6 +27,7 @@ import { testRuntime } from '../../../src/testing.js';
 import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 class TransactionalWorld extends World {
   override readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
@@ -188,7 +189,11 @@ describe('a transaction shared by several input messages', () => {
 
   it('commits all messages of one batch handler call together', async () => {
     await publish(40);
-    const handler = defineHandler({ ...GROUPED, batch: { maxMessages: 40 }, handle: (all) => all.map(echo) });
+    const handler = defineHandler({
+      ...GROUPED,
+      batch: { maxMessages: 40 },
+      handle: (all) => outcomeOfEach(all, echo),
+    });
     await world.start({ handlers: [handler], transport: faultyTransport() });
     await world.clock.advanceBy(0);
     expect([groupSizes, await outputs()]).toEqual([[40], range(40)]);
@@ -200,7 +205,8 @@ describe('a transaction shared by several input messages', () => {
       ...GROUPED,
       concurrency: 1,
       batch: { maxMessages: 3 },
-      handle: (deliveries) => deliveries.map((delivery) => (delivery.payload === 1 ? audited : echo(delivery))),
+      handle: (deliveries) =>
+        outcomeOfEach(deliveries, (delivery) => (delivery.payload === 1 ? audited : echo(delivery))),
     });
     world.broker.createSubscription('out', 'retention');
     await world.start({ handlers: [handler] });

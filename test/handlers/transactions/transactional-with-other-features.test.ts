@@ -26,6 +26,7 @@ import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { CutTransport } from '../../support/fakes/cut-transport.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';
 import { ScriptedTransactions, answerLost, fails, hangs, notSent } from '../../support/fakes/scripted-transactions.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const jobs = topic('jobs');
 const out = topic('out');
@@ -178,7 +179,7 @@ describe('with transactional handlers and batches', () => {
   it('a batch handler commits one transaction per batch', async () => {
     const handler = defineHandler({
       ...{ name: 'b', source: jobs, subscription: 's', publishes: [out], transactional: true, batch: {} },
-      handle: (deliveries) => deliveries.map(({ payload }) => success(out.message(payload))),
+      handle: (deliveries) => outcomeOfEach(deliveries, ({ payload }) => success(out.message(payload))),
     });
     const runtime = await world.start({ handlers: [handler], transport: scripted.transport });
     for (const value of [1, 2, 3]) await world.publish('jobs', value);
@@ -260,7 +261,12 @@ describe('an idempotent transactional handler', () => {
   it('publishes its stored result in a new transaction after an abort, without running again', async () => {
     scripted.script.commit = [undefined, abortedByBroker];
     const store = memoryIdempotencyStore();
-    const guard = idempotent(jobs, { key: ({ payload }) => String(payload), store, ttlMs: seconds(1_000) });
+    const guard = idempotent(jobs, {
+      key: ({ payload }) => String(payload),
+      scope: 'jobs',
+      store,
+      ttlMs: seconds(1_000),
+    });
     const { runtime, runs } = await start(echo, { idempotent: guard });
     for (const value of [1, 2]) await world.publish('jobs', value);
     await world.clock.advanceBy(seconds(100));

@@ -1,5 +1,5 @@
 // A dead letter is removed only if it was selected, and for a redrive only once its handler can receive it.
-import { defineHandler, effects, poison, success, topic, type HandlerDefinition } from 'pulsework';
+import { brokerMessageKey, defineHandler, effects, poison, success, topic, type HandlerDefinition } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { embedded, type EmbeddedBroker } from 'pulsework/embedded';
 import type { DeadLetters } from 'pulsework/operations';
@@ -117,7 +117,7 @@ describe('a redrive via the source', () => {
 
 describe('two letters with the same first origin', () => {
   it.each(['handler', 'retry-topic'] as const)('are both handled, with the ids that they had, via %s', async (via) => {
-    const inbox = effects({ store: memoryOutbox().effects(), ttlMs: 60_000 });
+    const inbox = effects({ key: brokerMessageKey, scope: 'inbox', store: memoryOutbox().effects(), ttlMs: 60_000 });
     const seen: string[] = [];
     const handle = ({ originId }: { originId: string }) => (seen.push(originId) <= 2 ? poison('broken') : success());
     const file = defineHandler({

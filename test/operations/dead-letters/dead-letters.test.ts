@@ -101,7 +101,7 @@ it('a redrive restarts a dead letter at attempt 1 and preserves its trace id', a
 });
 
 it('a redrive reruns an idempotent handler that dead-lettered the message, once per idempotency key', async () => {
-  const guard = idempotent({ store: memoryIdempotencyStore(), ttlMs: 600_000, key: () => 'same' });
+  const guard = idempotent({ scope: 'once', store: memoryIdempotencyStore(), ttlMs: 600_000, key: () => 'same' });
   const handlers = [world.handler({ idempotent: guard, concurrency: 1 })];
   await world.fail(handlers, 2);
   const letters = world.letters(handlers);

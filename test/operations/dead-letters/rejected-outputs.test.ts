@@ -14,6 +14,7 @@ import {
 import { DeadLetters } from 'pulsework/operations';
 import { describe, expect, it } from 'vitest';
 import { messagesOf } from '../messages/messages-kit.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 class BlobStoreError extends Error {}
 
@@ -43,7 +44,7 @@ async function start(isBatch: boolean, outcome: Outcome, hasOutageRule = false) 
     outage: hasOutageRule ? [{ dependency: 'blobs', errors: [BlobStoreError] }] : [],
   };
   const handler = isBatch
-    ? defineHandler({ ...shared, batch: { maxMessages: 4 }, handle: (deliveries) => deliveries.map(charge) })
+    ? defineHandler({ ...shared, batch: { maxMessages: 4 }, handle: (deliveries) => outcomeOfEach(deliveries, charge) })
     : defineHandler({ ...shared, handle: charge });
   const onError = [on(BlobStoreError, () => dependencyDown('blobs'))];
   const kit = await messagesOf({ handlers: [handler], plugins: [blobs], onError });

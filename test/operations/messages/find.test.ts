@@ -152,7 +152,7 @@ it.each([
   ['shared', []],
 ])('eraseOutcomes in a store named "%s" says whether other processes keep their records', async (name, notes) => {
   const store = Object.assign(memoryIdempotencyStore(), { name });
-  const guard = idempotent({ key: () => 'a', store, ttlMs: days(1) });
+  const guard = idempotent({ key: () => 'a', scope: 'once', store, ttlMs: days(1) });
   const handler = defineHandler({
     name: 'orders',
     source: orders,

@@ -93,7 +93,7 @@ it('an interrupted replay counts only what ran, and its continuation runs the re
 });
 
 it('a replay does not wait for a duplicate that a worker of the same process suppresses', async () => {
-  const guard = idempotent({ key: () => 'same', store: memoryIdempotencyStore(), ttlMs: days(1) });
+  const guard = idempotent({ key: () => 'same', scope: 'once', store: memoryIdempotencyStore(), ttlMs: days(1) });
   const { fleet, replay, send } = await indexed(['a'], seconds(1), { idempotent: guard });
 
   const result = await replay({

@@ -18,7 +18,9 @@ async function billing(options: { readonly ttlMs?: number } = {}) {
     name: 'bill',
     source: orders,
     subscription: 'bill',
-    ...(ttlMs !== undefined && { idempotent: idempotent({ key, store: memoryIdempotencyStore(), ttlMs }) }),
+    ...(ttlMs !== undefined && {
+      idempotent: idempotent({ key, scope: 'once', store: memoryIdempotencyStore(), ttlMs }),
+    }),
     handle: ({ payload }) => bank.answer().then(() => (charges.push(payload), success())),
   });
   const kit = await messagesOf({ handlers: [handler] });

@@ -121,7 +121,12 @@ test('an unchanged handler passes although it has skipped a message without an i
   const store = memoryIdempotencyStore();
   const count = defineHandler({
     ...{ name: 'count', source, subscription: 'count', deadLetter: 'skip', redelivery: { maxDeliveries: 1 } },
-    idempotent: idempotent(source, { key: ({ payload }) => payload.id as string, store, ttlMs: days(1) }),
+    idempotent: idempotent(source, {
+      key: ({ payload }) => payload.id as string,
+      scope: 'once',
+      store,
+      ttlMs: days(1),
+    }),
     handle: () => success(),
   });
   const fleet = await startFleet({ handlers: [count] }, 1);

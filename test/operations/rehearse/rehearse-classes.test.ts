@@ -20,7 +20,7 @@ function classes(name: string, step: string) {
   class Billing {
     constructor(@Inject(RuntimeRef) @inject(RuntimeRef) readonly runtime: RuntimeRef) {}
 
-    @Subscribe(topic('orders'), { idempotent: idempotent({ key: () => 'a', store, ttlMs: days(1) }) })
+    @Subscribe(topic('orders'), { idempotent: idempotent({ key: () => 'a', scope: 'once', store, ttlMs: days(1) }) })
     charge() {
       return success();
     }

@@ -14,7 +14,9 @@ const handler = (settings: object = {}) =>
   defineHandler({ name: 'charge', subscription: 'billing', source: orders, handle: () => success(), ...settings });
 const audit = handler({ name: 'audit', subscription: 'audit', source: 'audits' });
 const store = memoryIdempotencyStore();
-const guarded = (scope?: string) => ({ idempotent: idempotent({ key: () => 'a', store, scope, ttlMs: days(1) }) });
+const guarded = (scope = 'billing/charge') => ({
+  idempotent: idempotent({ key: () => 'a', store, scope, ttlMs: days(1) }),
+});
 const workflow = (
   options: Partial<WorkflowOptions & { name: string }>,
   run: (flow: ExtendedFlow) => unknown = (f) => f.signal('paid'),

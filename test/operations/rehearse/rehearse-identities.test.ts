@@ -120,7 +120,8 @@ describe('idempotency keys', () => {
       defineHandler({
         ...{ name: 'fine', subscription: 'fines', source: lent, redelivery: { maxDeliveries: 1 } },
         idempotent:
-          store && idempotent(lent, { key: ({ payload }) => key(payload.id) as string, store, ttlMs: days(1) }),
+          store &&
+          idempotent(lent, { key: ({ payload }) => key(payload.id) as string, scope: 'lent', store, ttlMs: days(1) }),
         handle: ({ payload }) =>
           payload.id === 'bad' ? Promise.reject(new Error('no')) : payload.id === 'odd' ? poison('odd') : success(),
       }),
@@ -155,7 +156,12 @@ describe('idempotency keys', () => {
           name: 'fine',
           subscription: 'fines',
           source: lent,
-          effects: effects(lent, { key: ({ payload }) => key(payload.id) as string, store, ttlMs: days(1) }),
+          effects: effects(lent, {
+            key: ({ payload }) => key(payload.id) as string,
+            scope: 'lent',
+            store,
+            ttlMs: days(1),
+          }),
           handle: () => success(),
         }),
       ],

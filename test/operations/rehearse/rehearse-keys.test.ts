@@ -248,7 +248,7 @@ describe('idempotency keys', () => {
           name: 'fine',
           subscription: 'fines',
           source: lent,
-          idempotent: idempotent(lent, { key: ({ payload }) => key(payload)!, store, ttlMs }),
+          idempotent: idempotent(lent, { key: ({ payload }) => key(payload)!, scope: 'lent', store, ttlMs }),
           handle: () => success(),
           ...options,
         }),

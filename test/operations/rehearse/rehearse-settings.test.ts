@@ -159,7 +159,7 @@ describe('handlers', () => {
   test('a handler causes a warning if it would forget a key before its duplicates arrive', async () => {
     const store = memoryIdempotencyStore();
     const keeping = (ttlMs: number) => {
-      const once = idempotent(scans, { key: ({ payload }) => payload, store, ttlMs });
+      const once = idempotent(scans, { key: ({ payload }) => payload, scope: 'scans', store, ttlMs });
       const handle = () => success();
       const handler = defineHandler({ name: 'file', source: scans, subscription: 'file', idempotent: once, handle });
       return { handlers: [handler], status: true };

@@ -328,12 +328,12 @@ describe('handlers', () => {
   );
 
   test.each([
-    ['name', { name: 'collect' }, undefined, false],
+    ['name', { name: 'collect' }, 'billing/collect', false],
     ['scope', {}, 'payments', true],
   ])('a handler with a new %s runs a duplicate again, as predicted', async (_, settings, newScope, status) => {
     const { release, handled } = shop();
     const store = memoryIdempotencyStore();
-    const guarded = (more: Settings, scope?: string) => ({
+    const guarded = (more: Settings, scope = 'billing/charge') => ({
       ...release({ ...more, idempotent: idempotent({ key: () => 'a', store, scope, ttlMs: days(1) }) }),
       status,
     });

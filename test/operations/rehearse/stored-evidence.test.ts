@@ -73,7 +73,7 @@ describe('the idempotency records of finished messages', () => {
   async function compare({ messages, isRecorded = false, store: members, transport = 'embedded' }: Situation) {
     const findRecorded = vi.fn(async (keys: readonly string[]) => (isRecorded ? keys : []));
     const store = Object.assign(memoryIdempotencyStore(), { findRecorded }, members);
-    const guard = idempotent({ key: ({ payload }) => payload as string, store, ttlMs: TTL_MS });
+    const guard = idempotent({ key: ({ payload }) => payload as string, scope: 'once', store, ttlMs: TTL_MS });
     const { start } = (
       await observe({ release: { handlers: [handler('fine', 'lent', { idempotent: guard, deadLetter: 'skip' })] } })
     ).inspection;

@@ -514,7 +514,7 @@ it.each([
   ['a handler with an invalid output topic', 'a/b', false, []],
 ])('the status lists the outputs of %s when topics are renamed', async (_, output, isIdempotent, outputs) => {
   const { world, start } = cluster();
-  const once = idempotent({ key: () => 'k', store: memoryIdempotencyStore(), ttlMs: hours(1) });
+  const once = idempotent({ key: () => 'k', scope: 'once', store: memoryIdempotencyStore(), ttlMs: hours(1) });
   const handle = (): Outcome => success(topic(output).message(1));
   const handler = defineHandler({ ...base, handle, idempotent: isIdempotent ? once : undefined });
   await start(handler, { topics: (name) => `prod-${name}` });

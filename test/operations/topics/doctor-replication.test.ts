@@ -1,5 +1,5 @@
 // What `doctor` says about a geo-replicated namespace. The `regions` campaign runs it against two real clusters.
-import { days, defineHandler, effects, success, topic } from 'pulsework';
+import { brokerMessageKey, days, defineHandler, effects, success, topic } from 'pulsework';
 import { diagnose, type PulseworkConfig } from 'pulsework/operations';
 import { memoryOutbox } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, signalOn } from 'pulsework/workflow';
@@ -21,7 +21,12 @@ const NAMESPACE_NOTE =
 function shop({ hasBusinessIds = true, consumer = {} } = {}): PulseworkConfig {
   const idOf = hasBusinessIds ? ({ payload }: { readonly payload: string }) => payload : undefined;
   const orders = topic<string>('orders');
-  const inbox = effects(orders, { store: memoryOutbox().effects(), ttlMs: days(1), key: idOf });
+  const inbox = effects(orders, {
+    scope: 'orders',
+    store: memoryOutbox().effects(),
+    ttlMs: days(1),
+    key: idOf ?? brokerMessageKey,
+  });
   const wallet = defineWorkflow({
     name: 'wallet',
     version: 1,

@@ -1,5 +1,6 @@
 // The changes of docs/guides/changing-handlers.md, rolled out and back on three workers with work in flight.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -23,6 +24,7 @@ import { rateLimit } from 'pulsework/plugins';
 import { memoryOutbox, type FleetProcess, type TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
 import { ids, startFleet } from '../support/story.js';
+import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 
 const orders = topic<string>('orders');
 const receipts = topic<string>('receipts');
@@ -55,7 +57,7 @@ function shop() {
       const handler =
         batch === undefined
           ? defineHandler({ ...common, handle })
-          : defineHandler({ ...common, batch, handle: (deliveries) => Promise.all(deliveries.map(handle)) });
+          : defineHandler({ ...common, batch, handle: (deliveries) => awaitOutcomeOfEach(deliveries, handle) });
       return { handlers: [handler] };
     };
   async function place(fleet: TestFleet) {
@@ -92,9 +94,21 @@ const CHANGES: Record<keyof HandlerOptions | 'batch', Settings & { base?: Settin
   onError: { onError: [on(BankBusy, poison)] },
   outage: { outage: [{ dependency: 'bank', errors: [BankBusy] }] },
   idempotent: {
-    idempotent: idempotent(orders, { key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: days(1) }),
+    idempotent: idempotent(orders, {
+      key: ({ payload }) => payload,
+      scope: 'orders',
+      store: memoryIdempotencyStore(),
+      ttlMs: days(1),
+    }),
   },
-  effects: { effects: effects(orders, { store: memoryOutbox().effects(), ttlMs: days(1) }) },
+  effects: {
+    effects: effects(orders, {
+      key: brokerMessageKey,
+      scope: 'orders',
+      store: memoryOutbox().effects(),
+      ttlMs: days(1),
+    }),
+  },
   transactional: { transactional: true },
   tables: { tables: [table(topic('prices'))] },
   publishes: { publishes: [receipts] },
@@ -303,7 +317,12 @@ describe('rename a handler', () => {
   });
 
   it('a class that keeps its handler name keeps its idempotency records and its message ids', async () => {
-    const once = idempotent(orders, { key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: days(1) });
+    const once = idempotent(orders, {
+      key: ({ payload }) => payload,
+      scope: 'orders',
+      store: memoryIdempotencyStore(),
+      ttlMs: days(1),
+    });
     const charged: string[] = [];
     const collect = ({ payload }: Delivery<string>) => (charged.push(payload), success(receipts.message(payload)));
     @Handler({ subscription: 'billing', idempotent: once })
@@ -329,13 +348,14 @@ describe('rename a handler', () => {
 });
 
 it.each([
-  ['charges', 3],
-  [undefined, 0],
-])('a second handler on an inbox with scope %s makes %i workers warn', async (scope, warnings) => {
-  const inbox = effects(orders, { store: memoryOutbox().effects(), scope, ttlMs: days(1) });
-  const handlers = ['billing', 'loyalty'].map((name) =>
-    defineHandler({ name, source: orders, subscription: name, effects: inbox, handle: () => success() }),
-  );
+  ['billing', 3],
+  ['loyalty', 0],
+])('a second handler with an inbox in scope %s makes %i workers warn', async (secondScope, warnings) => {
+  const store = memoryOutbox().effects();
+  const handlers = Object.entries({ billing: 'billing', loyalty: secondScope }).map(([name, scope]) => {
+    const inbox = effects(orders, { key: brokerMessageKey, store, scope, ttlMs: days(1) });
+    return defineHandler({ name, source: orders, subscription: name, effects: inbox, handle: () => success() });
+  });
   const fleet = await startFleet({ handlers });
   expect(fleet.logs.filter(({ message }) => message.includes('share an idempotency scope'))).toHaveLength(warnings);
 });

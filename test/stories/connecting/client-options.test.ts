@@ -30,6 +30,7 @@ it('the keys of a sticky range wait for their crashed worker', async () => {
     const start = (Number(name.at(-1)) - 1) * 22_000;
     return billing(collectInto(read), {
       type: 'key-shared',
+      ordering: 'none',
       consumer: { stickyRanges: [{ start, end: Math.min(65_535, start + 21_999) }] },
     });
   });

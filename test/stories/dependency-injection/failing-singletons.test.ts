@@ -2,6 +2,7 @@
 import 'reflect-metadata';
 import { Container, inject, injectable, postConstruct } from 'inversify';
 import {
+  brokerMessageKey,
   days,
   effects,
   idempotent,
@@ -18,6 +19,7 @@ import { memoryOutbox, type TestFleet } from 'pulsework/testing';
 import { expect, it } from 'vitest';
 import { ORDERS, orders, placeOrders, withLetters } from '../support/shop.js';
 import { startFleet } from '../support/story.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 function shop(options: HandlerOptions = {}) {
   const bank = { isDown: true, declines: false, charged: [] as string[] };
@@ -54,7 +56,7 @@ function shop(options: HandlerOptions = {}) {
 
     @Subscribe(orders, { batch: { maxMessages: 4 } })
     charge(deliveries: readonly Delivery<string>[]) {
-      return deliveries.map((delivery) => this.client.charge(delivery));
+      return outcomeOfEach(deliveries, (delivery) => this.client.charge(delivery));
     }
   }
 
@@ -85,12 +87,23 @@ it.each<[string, HandlerOptions]>([
     {
       idempotent: idempotent(orders, {
         key: ({ payload }) => payload,
+        scope: 'orders',
         store: memoryIdempotencyStore(),
         ttlMs: days(1),
       }),
     },
   ],
-  ['effects', { effects: effects(orders, { store: memoryOutbox().effects(), ttlMs: days(1) }) }],
+  [
+    'effects',
+    {
+      effects: effects(orders, {
+        key: brokerMessageKey,
+        scope: 'orders',
+        store: memoryOutbox().effects(),
+        ttlMs: days(1),
+      }),
+    },
+  ],
 ])('a handler with %s charges each order once the singleton can connect', async (_, options) => {
   const application = shop(options);
   await expectChargedAfterOutage(await startFleet(application.release), application);

@@ -15,6 +15,7 @@ import {
   topic,
   type Delivery,
   type HandlerOptions,
+  type IdempotencyScope,
 } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { embedded } from 'pulsework/embedded';
@@ -127,6 +128,7 @@ describe('add a type', () => {
     const { release, histories } = shop();
     const once = idempotent<Event>({
       key: ({ payload }) => payload.id,
+      scope: { perEventType: 'orders' },
       store: memoryIdempotencyStore(),
       ttlMs: days(1),
     });
@@ -178,7 +180,7 @@ it('a rehearsal fails for a release that would skip or reject a type in use', as
 it('one method becomes several, and keeps its records, ids and pause', async () => {
   const { record, histories } = shop();
   const store = memoryIdempotencyStore();
-  const once = (scope?: string) =>
+  const once = (scope: IdempotencyScope = 'billing/Orders.onEvent') =>
     idempotent(events, { key: ({ payload }) => `${payload.type}/${payload.id}`, store, ttlMs: days(1), scope });
   const handle = ({ payload: { id, type } }: Delivery<Event>) => {
     record(id, type);
@@ -191,7 +193,7 @@ it('one method becomes several, and keeps its records, ids and pause', async () 
       return handle(delivery);
     }
   }
-  const split = (name?: string, scope?: string) => {
+  const split = (name?: string, scope: IdempotencyScope = { perEventType: 'billing/Orders.onEvent' }) => {
     @Handler({ subscription: 'billing', ...ORDERED, idempotent: once(scope) })
     class Split {
       @Subscribe(events, { name, when: { type: 'created' } })

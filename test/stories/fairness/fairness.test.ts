@@ -82,7 +82,12 @@ describe.each([
   });
 
   it('sends each mail of a duplicated flood once if both handlers are idempotent', async () => {
-    const once = idempotent({ key: ({ payload }) => String(payload), store: memoryIdempotencyStore(), ttlMs: days(7) });
+    const once = idempotent({
+      key: ({ payload }) => String(payload),
+      scope: 'once',
+      store: memoryIdempotencyStore(),
+      ttlMs: days(7),
+    });
     const { fleet, sent } = await startMailer({ idempotent: once });
     const flood = ids('news', 40);
     await publishFlood(fleet, [...flood, ...flood]);

@@ -19,6 +19,7 @@ import { HANDLER_EVENTS } from '../support/events.js';
 import { loadRecipe } from '../support/runbook-commands.js';
 import { distinct, reader } from '../support/shop.js';
 import { ids, startFleet } from '../support/story.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const changes = topic<string>('changes');
 const results = topic<string>('results');
@@ -65,7 +66,7 @@ describe('one summary per batch', () => {
           async handle(deliveries) {
             await sleep(seconds(1));
             const summary = results.message(deliveries.map(({ payload }) => payload).join(' '));
-            return deliveries.map((_, index) => (index === 0 ? success(summary) : success()));
+            return outcomeOfEach(deliveries, (_, index) => (index === 0 ? success(summary) : success()));
           },
         }),
       ],
@@ -78,7 +79,12 @@ describe('one summary per batch', () => {
   });
 
   it.each(EVENTS)('counts each input once in its distinct summaries with idempotent through %s', async (_, event) => {
-    const once = idempotent({ key: ({ originId }) => originId, store: memoryIdempotencyStore(), ttlMs: days(1) });
+    const once = idempotent({
+      key: ({ originId }) => originId,
+      scope: 'once',
+      store: memoryIdempotencyStore(),
+      ttlMs: days(1),
+    });
     const fleet = await startFleet(summarising({ idempotent: once }));
     expect(counted(distinct(await resultsThrough(fleet, event)))).toEqual(CHANGES.toSorted());
   });
@@ -101,7 +107,9 @@ it.each(EVENTS)('ordered batches keep each key in order through a retry, a slow 
         async handle(deliveries) {
           await sleep(seconds(1));
           const failed = deliveries.findIndex(({ payload }) => failOnce.delete(payload));
-          return deliveries.map((delivery, index) => (failed >= 0 && index >= failed ? retry() : forward(delivery)));
+          return outcomeOfEach(deliveries, (delivery, index) =>
+            failed >= 0 && index >= failed ? retry() : forward(delivery),
+          );
         },
       }),
     ],
@@ -118,7 +126,7 @@ describe('transactions with partition ordering', () => {
         ? defineHandler({
             ...options,
             batch: { ...batch, maxMessagesPerKey: 4 },
-            handle: (deliveries) => sleep(500).then(() => deliveries.map(forward)),
+            handle: (deliveries) => sleep(500).then(() => outcomeOfEach(deliveries, forward)),
           })
         : defineHandler({ ...options, handle: (delivery) => sleep(500).then(() => forward(delivery)) });
       return { partitions: { changes: 3 }, handlers: [handler] };
@@ -164,7 +172,7 @@ describe('a publish hook whose store is away for five minutes', () => {
           batch,
           outage: [{ dependency: 'store', errors: [StoreDown] }],
           redelivery: { maxDeliveries: 2 },
-          handle: (deliveries) => sleep(seconds(2)).then(() => deliveries.map(forward)),
+          handle: (deliveries) => sleep(seconds(2)).then(() => outcomeOfEach(deliveries, forward)),
         }),
       ],
     }));

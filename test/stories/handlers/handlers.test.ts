@@ -16,6 +16,7 @@ import {
   withLetters,
 } from '../support/shop.js';
 import { ids, startFleet } from '../support/story.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 describe('publish messages', () => {
   it.each(HANDLER_EVENTS)('loses no receipt, and gives its copies one id, through %s', async (_, event) => {
@@ -122,7 +123,7 @@ it.each(HANDLER_EVENTS)(
           handle(deliveries) {
             const valid = deliveries.filter(({ payload }) => payload !== 'invalid');
             const summary = summaries.message(valid.map(({ payload }) => payload));
-            return deliveries.map((delivery) => {
+            return outcomeOfEach(deliveries, (delivery) => {
               if (!valid.includes(delivery)) return poison('invalid order');
               return delivery === valid.at(-1) ? success(summary) : success();
             });
@@ -167,7 +168,7 @@ describe('batch ordered messages', () => {
               await sleep(seconds(2), deliveries[0]!.signal);
               const failedAt = deliveries.findIndex(({ key = '', payload }) => payload === 3 && failOnce.delete(key));
               if (failedAt >= 0 && onFailure === 'throw') throw new Error('deadlock');
-              return deliveries.map(({ key = '', payload }, index) => {
+              return outcomeOfEach(deliveries, ({ key = '', payload }, index) => {
                 if (failedAt >= 0 && index >= failedAt) return retry();
                 written.get(key)!.push(payload);
                 return success();

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import Database from 'libsql';
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -123,7 +124,12 @@ describe('add to a balance once', () => {
     ['a broker outage', (fleet) => outage(fleet, fleet.isolateBroker())],
   ])('counts each booking through %s, a new partition and a redrive', async (_, event) => {
     const balances = forEachAccount(0);
-    const inbox = effects(bookings, { store: memoryOutbox().effects(), scope: 'ledger', ttlMs: days(30) });
+    const inbox = effects(bookings, {
+      key: brokerMessageKey,
+      store: memoryOutbox().effects(),
+      scope: 'ledger',
+      ttlMs: days(30),
+    });
     let isFixed = false;
     const fleet = await startLedger(
       (delivery) => {

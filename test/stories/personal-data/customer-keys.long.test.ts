@@ -30,7 +30,7 @@ it.each([
   const store = memoryIdempotencyStore();
   const charge = billing(
     ({ key, payload }) => (mail(payload), key === 's-1' ? success(receipts.message(payload)) : poison('no card')),
-    { idempotent: idempotent(orders, { key: ({ key }) => key!, store, ttlMs: days(7) }) },
+    { idempotent: idempotent(orders, { key: ({ key }) => key!, scope: 'orders', store, ttlMs: days(7) }) },
   );
   const fleet = await startFleet({ ...charge, ...running(greet) });
   for (const key of ['s-1', 's-2']) await fleet.publish(orders, sealed, { key });

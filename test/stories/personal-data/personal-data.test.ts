@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { billing, orders, placeOrders, receipts } from '../support/shop.js';
 import { startFleet } from '../support/story.js';
 
-const KEYS = { key: ({ payload }: Delivery<string>) => payload, ttlMs: days(7) };
+const KEYS = { key: ({ payload }: Delivery<string>) => payload, scope: 'charges', ttlMs: days(7) };
 const withMessages = <T>(fleet: TestFleet, command: (messages: Messages) => Promise<T>) =>
   fleet.operate((config, transport) => command(new Messages({ ...config, transport })));
 const erase = (fleet: TestFleet, options: Omit<EraseOutcomesOptions, 'handler'>) =>
@@ -46,9 +46,7 @@ it('erasing removes the reason of a skip and the error of a poison outcome', asy
 
 it('erasing reaches the records of effects in an explicit scope', async () => {
   const store = memoryOutbox().effects();
-  const fleet = await startFleet(
-    billing(() => skip('Ann has left'), { effects: effects(orders, { ...KEYS, scope: 'charges', store }) }),
-  );
+  const fleet = await startFleet(billing(() => skip('Ann has left'), { effects: effects(orders, { ...KEYS, store }) }));
   await placeOrders(fleet, ['a']);
 
   expect(await erase(fleet, { keys: ['a'] })).toMatchObject({ erased: 1, isComplete: true });

@@ -2,7 +2,17 @@
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { consoleLogger, days, effects, hours, minutes, retryAfter, seconds, success } from 'pulsework';
+import {
+  brokerMessageKey,
+  consoleLogger,
+  days,
+  effects,
+  hours,
+  minutes,
+  retryAfter,
+  seconds,
+  success,
+} from 'pulsework';
 import { EmbeddedBroker, embedded, type BrokerOptions } from 'pulsework/embedded';
 import { startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { sqliteStore } from 'pulsework/sqlite';
@@ -106,7 +116,12 @@ it('after a restore of the broker alone, "effects" mistakes no new order for one
   const root = mkdtempSync(join(tmpdir(), 'pulsework-story-'));
   onTestFinished(() => rmSync(root, { recursive: true, force: true }));
   const charged: string[] = [];
-  const inbox = effects(orders, { store: memoryOutbox().effects(), scope: 'charges', ttlMs: days(30) });
+  const inbox = effects(orders, {
+    key: brokerMessageKey,
+    store: memoryOutbox().effects(),
+    scope: 'charges',
+    ttlMs: days(30),
+  });
   const config = billing(
     (order) => {
       inbox.transaction(order).onCommit(() => charged.push(order.payload));

@@ -3,6 +3,7 @@ import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import {
+  brokerMessageKey,
   consoleLogger,
   days,
   defineHandler,
@@ -156,7 +157,12 @@ describe('a cursor is reset after a restore', () => {
   /** Each call stands for another copy of the database. */
   function database() {
     const rows: string[] = [];
-    const inbox = effects(orders, { store: memoryOutbox().effects(), scope: 'charges', ttlMs: days(30) });
+    const inbox = effects(orders, {
+      key: brokerMessageKey,
+      store: memoryOutbox().effects(),
+      scope: 'charges',
+      ttlMs: days(30),
+    });
     const release = (failureOf: (order: Delivery<string>) => Outcome | undefined, options = {}) =>
       billing(
         (order) => {
@@ -213,11 +219,11 @@ it.each([
 ])('a repeated order of a live handler $name', async ({ scope, charges }) => {
   const charged: string[] = [];
   const store = memoryIdempotencyStore();
-  const release = (options: { scope?: string }) =>
+  const release = (options: { scope: string }) =>
     billing(collectInto(charged), {
       idempotent: idempotent(orders, { key: ({ payload }) => payload, store, ttlMs: days(7), ...options }),
     });
-  const fleet = closedAfterTest(await testFleet(release({})));
+  const fleet = closedAfterTest(await testFleet(release({ scope: 'billing/charge' })));
   await placeOrders(fleet);
 
   await fleet.deploy(release({ scope }));
@@ -231,7 +237,7 @@ it('an idempotent handler charges once if a producer repeats its orders on the r
   const purchases = topic<string>('purchases');
   const store = memoryIdempotencyStore();
   function release(...source: (typeof orders)[]) {
-    const once = idempotent(source, { key: ({ payload }) => payload, store, ttlMs: days(7) });
+    const once = idempotent(source, { key: ({ payload }) => payload, scope: 'once', store, ttlMs: days(7) });
     const options = { name: 'charge', subscription: 'billing', source, idempotent: once };
     return { handlers: [defineHandler({ ...options, handle: collectInto(charged) })] };
   }

@@ -24,6 +24,7 @@ import { z } from 'zod';
 import { crashAll } from '../support/events.js';
 import { ORDERS, billing, collectInto, orders, placeOrders, reader, withLetters } from '../support/shop.js';
 import { ids, outage, startFleet } from '../support/story.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const ORDERED = { type: 'key-shared', ordering: 'key' } as const;
 
@@ -112,7 +113,13 @@ it.each<[string, HandlerOptions]>([
 it('a lease that outlasts a store outage lets a repeated order be charged once', async () => {
   const charged: string[] = [];
   const store = memoryIdempotencyStore();
-  const once = idempotent(orders, { key: ({ payload }) => payload, store, ttlMs: days(1), leaseMs: minutes(10) });
+  const once = idempotent(orders, {
+    key: ({ payload }) => payload,
+    scope: 'orders',
+    store,
+    ttlMs: days(1),
+    leaseMs: minutes(10),
+  });
   const fleet = await startFleet(({ sleep }) =>
     billing((order) => sleep(seconds(10)).then(() => collectInto(charged)(order)), { idempotent: once }),
   );
@@ -144,7 +151,8 @@ it('a batch with one outcome for each delivery dead-letters only its failed orde
         subscription: 'billing',
         source: orders,
         batch: { maxMessages: 10 },
-        handle: (deliveries) => sleep(seconds(5)).then(() => deliveries.map(({ payload }) => charge(payload))),
+        handle: (deliveries) =>
+          sleep(seconds(5)).then(() => outcomeOfEach(deliveries, ({ payload }) => charge(payload))),
       }),
     ],
   }));

@@ -1,5 +1,15 @@
 // docs/guides/regions.md on the embedded broker. The `regions` campaign follows the guide on two real clusters.
-import { days, defineHandler, effects, hours, minutes, success, topic, type Delivery } from 'pulsework';
+import {
+  brokerMessageKey,
+  days,
+  defineHandler,
+  effects,
+  hours,
+  minutes,
+  success,
+  topic,
+  type Delivery,
+} from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { memoryOutbox, type TestFleet } from 'pulsework/testing';
@@ -32,7 +42,12 @@ function shop() {
   const effectStore = memoryOutbox().effects();
   const store = memoryWorkflowStore();
   function release({ key, eventId }: Identities): PulseworkConfig {
-    const inbox = effects(orders, { store: effectStore, scope: 'charges', ttlMs: days(30), key });
+    const inbox = effects(orders, {
+      store: effectStore,
+      scope: 'charges',
+      ttlMs: days(30),
+      key: key ?? brokerMessageKey,
+    });
     const charge = defineHandler({
       name: 'charge',
       source: orders,

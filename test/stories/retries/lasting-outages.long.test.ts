@@ -24,7 +24,12 @@ import { ids, startFleet } from '../support/story.js';
 class BankUnavailable extends Error {}
 
 const once = () =>
-  idempotent(orders, { key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: days(7) });
+  idempotent(orders, {
+    key: ({ payload }) => payload,
+    scope: 'orders',
+    store: memoryIdempotencyStore(),
+    ttlMs: days(7),
+  });
 
 it.each(['free', 'duplicate'])('%s orders keep arriving during an outage of two hours', async (kind) => {
   const bank = { isDown: false, charged: [] as string[] };

@@ -1,5 +1,6 @@
 // What a copy of a message keeps, according to docs/guides/retries.md and docs/guides/dead-letters.md.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -66,7 +67,12 @@ it.each(['handler', 'retry-topic', 'source'] as const)(
       ...billing,
       handle: (delivery) => (seen.push(delivery) < 3 ? poison('a bug') : success()),
     });
-    const inbox = effects(orders, { store: memoryOutbox().effects(), scope: 'ledger', ttlMs: days(30) });
+    const inbox = effects(orders, {
+      key: brokerMessageKey,
+      store: memoryOutbox().effects(),
+      scope: 'ledger',
+      ttlMs: days(30),
+    });
     const book = defineHandler({
       name: 'book',
       source: orders,

@@ -2,6 +2,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import Database from 'libsql';
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -21,17 +22,22 @@ import { sqliteEffects } from 'pulsework/sqlite';
 import { memoryOutbox, testFleet, type MemoryOutbox, type TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { closedAfterTest } from '../../support/closed-after-test.js';
 import { crashAll } from '../support/events.js';
 import { ORDERS, billing, collectInto, orders, placeOrders, reader, receipts, withLetters } from '../support/shop.js';
 import { startFleet } from '../support/story.js';
+import { sqliteFileForTest } from '../../support/fixtures/sqlite-file.js';
 
 const reject = () => poison('a bug');
 const priceChanges = topic('prices', { payload: z.number(), tombstones: true });
 
 describe('after restoring the database', () => {
   function release(database: MemoryOutbox, rows: string[]) {
-    const inbox = effects(orders, { store: database.effects(), scope: 'charges', ttlMs: days(1) });
+    const inbox = effects(orders, {
+      key: brokerMessageKey,
+      store: database.effects(),
+      scope: 'charges',
+      ttlMs: days(1),
+    });
     function charge(order: Delivery<string>) {
       const tx = inbox.transaction(order);
       tx.onCommit(() => rows.push(order.payload));
@@ -58,8 +64,13 @@ describe('after restoring the database', () => {
   ])('a cursor reset $name', async ({ ttlMs, chargesOfEach }) => {
     const rows: string[] = [];
     const fleet = await startFleet({ handlers: [] });
-    const store = sqliteEffects({ database: closedAfterTest(new Database(':memory:')), clock: fleet.clock });
-    await fleet.deploy(billing(collectInto(rows), { effects: effects(orders, { store, scope: 'charges', ttlMs }) }));
+    const store = sqliteEffects({ ...sqliteFileForTest(Database).file, clock: fleet.clock });
+    await store.open();
+    await fleet.deploy(
+      billing(collectInto(rows), {
+        effects: effects(orders, { key: brokerMessageKey, store, scope: 'charges', ttlMs }),
+      }),
+    );
     await placeOrders(fleet);
     await fleet.advanceBy(minutes(1));
 

@@ -1,5 +1,6 @@
 // The runbook's repair of a bad release, with each kind of handler.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -18,6 +19,7 @@ import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { ORDERS, billing, collectInto, distinct, orders, placeOrders, receipts, withLetters } from '../support/shop.js';
 import { running, startFleet } from '../support/story.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 async function replay(fleet: TestFleet, options: Partial<ReplayOptions> = {}) {
   const result = await fleet.operate((config, transport) =>
@@ -28,7 +30,12 @@ async function replay(fleet: TestFleet, options: Partial<ReplayOptions> = {}) {
 }
 
 const once = () => ({
-  idempotent: idempotent(orders, { key: ({ payload }) => payload, store: memoryIdempotencyStore(), ttlMs: days(7) }),
+  idempotent: idempotent(orders, {
+    key: ({ payload }) => payload,
+    scope: 'orders',
+    store: memoryIdempotencyStore(),
+    ttlMs: days(7),
+  }),
 });
 const times = (count: number) => ORDERS.flatMap((id) => Array<string>(count).fill(id));
 const receiptIds = (fleet: TestFleet) =>
@@ -42,7 +49,7 @@ const triggerOf = (fleet: TestFleet) =>
 it('effects commit once more for each replay with "again", and not without it', async () => {
   const rows: string[] = [];
   const outbox = memoryOutbox();
-  const inbox = effects(orders, { store: outbox.effects(), scope: 'charges', ttlMs: days(30) });
+  const inbox = effects(orders, { key: brokerMessageKey, store: outbox.effects(), scope: 'charges', ttlMs: days(30) });
   const release = billing(
     (delivery) => {
       const tx = inbox.transaction(delivery);
@@ -93,7 +100,7 @@ it.each([
     ...options(),
     handle(deliveries) {
       batches.push(deliveries.map(({ payload }) => payload));
-      return deliveries.map(({ payload }) => (payload === bad ? poison('wrong') : success()));
+      return outcomeOfEach(deliveries, ({ payload }) => (payload === bad ? poison('wrong') : success()));
     },
   });
   const fleet = await startFleet({ handlers: [charge] });

@@ -207,7 +207,7 @@ function application(pool: pg.Pool) {
     source: documents,
     subscription: 'index',
     retryTopic: true,
-    idempotent: idempotent(documents, { store, key: ({ payload }) => payload, ttlMs: hours(24) }),
+    idempotent: idempotent(documents, { scope: 'documents', store, key: ({ payload }) => payload, ttlMs: hours(24) }),
     handle({ payload }) {
       if (state.isDown) return retryAfter(hours(1));
       state.index.set(payload, state.isFixed);

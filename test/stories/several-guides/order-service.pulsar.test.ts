@@ -1,6 +1,6 @@
 // A sample of test/stories on Pulsar and PostgreSQL: an inbox, an outbox, a retry topic, a trigger and a workflow together.
 import pg from 'pg';
-import { days, defineHandler, effects, poison, retryAfter, seconds, success, topic } from 'pulsework';
+import { brokerMessageKey, days, defineHandler, effects, poison, retryAfter, seconds, success, topic } from 'pulsework';
 import { DeadLetters, startApplication, type RunningApplication } from 'pulsework/operations';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
 import { wire } from 'pulsework/wire';
@@ -26,7 +26,12 @@ const shipping = defineWorkflow({
 
 function release(pool: pg.Pool, prefix: string, hasBug: boolean) {
   const outbox = postgresOutbox({ pool });
-  const inbox = effects(orders, { store: postgresEffects({ pool }), scope: 'charges', ttlMs: days(30) });
+  const inbox = effects(orders, {
+    key: brokerMessageKey,
+    store: postgresEffects({ pool }),
+    scope: 'charges',
+    ttlMs: days(30),
+  });
   const charge = defineHandler({
     name: 'charge',
     subscription: 'billing',

@@ -19,7 +19,7 @@ export function chargingService(store: IdempotencyStore, idReuse?: 'after-end') 
     source: sessions,
     subscription: 'pricing',
     publishes: [priced],
-    idempotent: idempotent(sessions, { key: ({ payload }) => payload.id, store, ttlMs: days(7) }),
+    idempotent: idempotent(sessions, { key: ({ payload }) => payload.id, scope: 'sessions', store, ttlMs: days(7) }),
     handle({ payload }) {
       pricedIds.push(payload.id);
       const cents = bugs.mispricedIds.has(payload.id) ? 999 : payload.cents;

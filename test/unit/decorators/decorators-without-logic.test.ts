@@ -1,6 +1,7 @@
 // For each feature, the decorators and defineHandler() produce the same handler.
 import {
   bytesCodec,
+  brokerMessageKey,
   defineHandler,
   effects,
   fixedBackoff,
@@ -24,6 +25,7 @@ import { Handler, Subscribe } from 'pulsework/decorators';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { readHandlerClass } from '../../../src/runtime/plan/handler-classes.js';
+import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const schema = z.object({ id: z.string() });
 type Order = z.infer<typeof schema>;
@@ -43,9 +45,11 @@ const everyOption = {
   timeoutMs: 100,
   abandonAfterMs: 200,
   onError: [on(RangeError, poison)],
-  idempotent: idempotent({ key: () => 'k', store: memoryIdempotencyStore(), ttlMs: 1 }),
+  idempotent: idempotent({ key: () => 'k', scope: 'once', store: memoryIdempotencyStore(), ttlMs: 1 }),
   outage: [{ dependency: 'bank', errors: [TypeError] }],
   effects: effects({
+    key: brokerMessageKey,
+    scope: 'inbox',
     store: { name: 'none', open: async () => undefined, begin: async () => ({ kind: 'busy', remainingMs: 1 }) },
     ttlMs: 17,
   }),
@@ -110,8 +114,8 @@ class Billing {
     return success();
   }
   @Subscribe(orders, { batch: { maxMessages: 7 } })
-  batch(all: readonly Delivery<Order>[]): Outcome[] {
-    return all.map(() => success());
+  batch(all: readonly Delivery<Order>[]) {
+    return outcomeOfEach(all, () => success());
   }
 }
 

@@ -56,6 +56,7 @@ describe('testFleet', () => {
           defineHandler({
             ...billing,
             type: 'key-shared',
+            ordering: 'none',
             handle: ({ payload }) => (workerByKey.set(payload, name), success()),
           }),
         ],

@@ -27,6 +27,7 @@ import { AttemptMemory, memoryAttemptStore, type FakeClock } from '../../../../s
 import { overrideSubscription } from '../../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../../support/fakes/transport-with.js';
 import type { Feature, Scenario } from './scenario.js';
+import { pairedWith } from '../../../support/outcome-of-each.js';
 
 /** The state that outlives a worker. */
 export interface Surroundings {
@@ -139,7 +140,10 @@ export class Worker {
       concurrency: this.#when('concurrent', 3) ?? 1,
       redelivery: { backoff: fixedBackoff(40) },
       transactional: this.#when('transactional', { group: scenario.has('group') }),
-      idempotent: this.#when('idempotent', idempotent({ key: ({ originId }) => originId, store, ttlMs: days(1) })),
+      idempotent: this.#when(
+        'idempotent',
+        idempotent({ key: ({ originId }) => originId, scope: 'once', store, ttlMs: days(1) }),
+      ),
       timeoutMs: this.#when('timeout', 4_000),
       fairness: this.#when('fairness', { ratePerSecond: 8 }),
       deliveryPause: this.#when('breaker', { windowSize: 4, failureRatio: 0.5 }),
@@ -148,7 +152,11 @@ export class Worker {
       return defineHandler({ ...options, handle: async (delivery) => (await this.#handle([delivery], forward))[0]! });
     }
     const batch = { maxMessages: 5, maxWaitMs: 25, maxMessagesPerKey: this.#when('manyPerKey', 4) };
-    return defineHandler({ ...options, batch, handle: (deliveries) => this.#handle(deliveries, forward) });
+    return defineHandler({
+      ...options,
+      batch,
+      handle: async (all) => pairedWith(all, await this.#handle(all, forward)),
+    });
   }
 
   async #handle(deliveries: readonly Delivery<number>[], forward: (n: number) => Outcome): Promise<Outcome[]> {

@@ -13,6 +13,7 @@ const kit = await testRuntime([
     subscription: 'billing',
     idempotent: required.idempotent(orders, {
       key: ({ payload }) => payload,
+      scope: 'orders',
       store: memoryIdempotencyStore(),
       ttlMs: 1,
     }),

@@ -46,7 +46,7 @@ class Methods {
   @RequiresTenant()
   @Subscribe(commands, { subscription: 'batch', batch: { maxMessages: 3, maxWaitMs: 10 } })
   batch(deliveries: readonly Delivery[]): Outcome[] {
-    return deliveries.map(run);
+    return new Map(deliveries.map((each) => [each, run(each)]));
   }
 
   @Wrapped

@@ -11,7 +11,7 @@ export async function run(store, runs) {
   ${added}
   @Handler({ subscription: 'billing' })
   class Billing {
-    @Subscribe('orders', { idempotent: idempotent({ key: ({ payload }) => payload, store, ttlMs: days(1) }) })
+    @Subscribe('orders', { idempotent: idempotent({ key: ({ payload }) => payload, scope: 'charges', store, ttlMs: days(1) }) })
     charge({ attempt }) {
       const outcome = attempt === 1 ? retry() : success();
       runs.push(outcome.kind);

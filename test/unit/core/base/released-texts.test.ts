@@ -110,7 +110,12 @@ function scopeOfRoutedHandler(): string | undefined {
     name: 'charge',
     source: 'orders',
     subscription: 'billing',
-    idempotent: idempotent({ store: memoryIdempotencyStore(), key: () => 'order', ttlMs: 1_000 }),
+    idempotent: idempotent({
+      store: memoryIdempotencyStore(),
+      key: () => 'order',
+      scope: { perEventType: 'billing/charge' },
+      ttlMs: 1_000,
+    }),
     handle: () => success(),
   });
   const route = { ...handler, whenProperty: { type: 'paid' } };

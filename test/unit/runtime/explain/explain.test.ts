@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   ConfigurationError,
+  brokerMessageKey,
   defineHandler,
   effects,
   explain,
@@ -22,6 +23,7 @@ import {
 } from '../../../../src/index.js';
 import { memoryAttemptStore, memoryOutbox } from '../../../../src/testing.js';
 import { World } from '../../../support/fixtures/runtime-world.js';
+import { outcomeOfEach } from '../../../support/outcome-of-each.js';
 
 function explained(options: Partial<HandlerOptions> = {}): HandlerExplanation {
   const [handler] = explain([worker(options)]).handlers;
@@ -98,6 +100,7 @@ describe('the explain() report on handler configuration', () => {
   it('describes a handler with a retry topic, timeouts and error rules', () => {
     const text = explained({
       type: 'key-shared',
+      ordering: 'none',
       retryTopic: true,
       timeoutMs: seconds(30),
       abandonAfterMs: seconds(5),
@@ -302,8 +305,8 @@ describe('the explain() report of handler configuration', () => {
   });
 
   it.each([
-    ['idempotent', idempotent({ key: () => 'key', store: memoryIdempotencyStore(), ttlMs: minutes(1) })],
-    ['effects', effects({ store: memoryOutbox().effects(), ttlMs: minutes(1) })],
+    ['idempotent', idempotent({ key: () => 'key', scope: 'once', store: memoryIdempotencyStore(), ttlMs: minutes(1) })],
+    ['effects', effects({ key: brokerMessageKey, scope: 'inbox', store: memoryOutbox().effects(), ttlMs: minutes(1) })],
   ])('says that a handler with "%s" does not run again after a crash that follows its publish', (name, guard) => {
     const { crashes } = explained({ [name]: guard });
 
@@ -369,7 +372,11 @@ describe('the explain() report for a batch handler', () => {
   const batch = { maxMessages: 5, maxWaitMs: 200 };
 
   it('states the batch size, the maximum wait and the number of concurrent batches', () => {
-    const handler = defineHandler({ ...jobs, batch, handle: (deliveries) => deliveries.map(() => success()) });
+    const handler = defineHandler({
+      ...jobs,
+      batch,
+      handle: (deliveries) => outcomeOfEach(deliveries, () => success()),
+    });
 
     expect(explain([handler]).text).toContain(
       'workers, shared, 16 batches of up to 5 messages (each waits up to 200 ms to fill) at a time',

@@ -151,6 +151,7 @@ describe("the handler results listed by the test kit's outcomes()", () => {
   it('include undecodable payloads and duplicates skipped by an idempotent handler', async () => {
     const once = idempotent(orders, {
       key: ({ payload }) => payload.id,
+      scope: 'orders',
       store: memoryIdempotencyStore(),
       ttlMs: hours(1),
     });
