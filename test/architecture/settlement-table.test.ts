@@ -68,7 +68,7 @@ const TYPES: Readonly<Record<string, HandlerOptions>> = {
   Exclusive: { type: 'exclusive' },
   Failover: { type: 'failover' },
   Shared: { type: 'shared' },
-  Key_Shared: { type: 'key-shared' },
+  Key_Shared: { type: 'key-shared', ordering: 'none' },
   [IN_ORDER]: { type: 'key-shared', ordering: 'key' },
   [IN_ORDER_HERE]: { type: 'key-shared', ordering: 'key', orderedNegativeAck: 'disabled' },
 };

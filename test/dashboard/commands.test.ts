@@ -25,7 +25,7 @@ async function project() {
 
 it('`pulsework dashboard` prints a link, opens no subscription and exits with 0 on a signal', async () => {
   const setup = await project();
-  await runCli(['publish', 'orders', '-d', '1'], setup);
+  await runCli(['publish', 'orders', '-d', '1'], { env: setup.env });
   const command = await startCommand(['dashboard', '--port', '0', '--read-only'], setup);
 
   expect((await callApi(command, 'session')).body).toMatchObject({ standalone: true, readOnly: true });

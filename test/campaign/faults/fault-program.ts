@@ -74,7 +74,7 @@ export async function runFaultProgram(seed: number, options: FaultShape): Promis
     maxPendingSettlements: settlementWindowOf(seed),
     ...options,
   } as const;
-  const takesMany = options.ordering === undefined && random() < 0.3;
+  const takesMany = (options.ordering ?? 'none') === 'none' && random() < 0.3;
   const worker = takesMany
     ? defineHandler({
         ...shared,

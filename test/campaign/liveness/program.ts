@@ -70,7 +70,7 @@ function generateHandler(dice: Dice): HandlerShape {
     { type: 'failover' },
     { type: 'failover', ordering: dice.oneOf(['key', 'partition']) },
   ]);
-  const hasGroups = subscription.ordering !== undefined && dice.oneIn(2);
+  const hasGroups = (subscription.ordering ?? 'none') !== 'none' && dice.oneIn(2);
   const batch = dice.oneIn(3) ? { maxMessages: 3, ...(hasGroups && { maxMessagesPerKey: 3 }) } : undefined;
   const options = {
     ...subscription,

@@ -84,7 +84,13 @@ async function deploy(application: Application, launch: Launch, hooks: Deploymen
     },
     deadLetters: (queue) => json<Letter>('dead-letters', 'list', ...flags(queue)),
     async redrive(queue) {
-      const results = await json<{ completed: number }>('dead-letters', 'redrive', '--yes', ...flags(queue));
+      const results = await json<{ completed: number }>(
+        'dead-letters',
+        'redrive',
+        '--yes',
+        '--allow-reordering',
+        ...flags(queue),
+      );
       return results.at(-1)!.completed;
     },
     async inspect(receipts) {

@@ -144,7 +144,10 @@ function virtualDeployment(
       }),
     redrive: (options: LetterQueue) =>
       operate(async (config, transport) => {
-        const { completed, problems } = await new DeadLetters({ ...config, transport }).redrive(options);
+        const { completed, problems } = await new DeadLetters({ ...config, transport }).redrive({
+          ...options,
+          allowReordering: true,
+        });
         if (problems.length > 0) throw new Error(problems[0]!.reason);
         return completed;
       }),

@@ -44,6 +44,7 @@ async function start(
     source: 'letters',
     subscription: 's',
     type: 'key-shared',
+    ordering: 'none',
     orderedNegativeAck: options.ordering === 'key' ? 'disabled' : undefined,
     ...options,
     handle: async (delivery) => {

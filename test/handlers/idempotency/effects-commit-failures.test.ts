@@ -203,7 +203,7 @@ describe('a transactional inbox database', () => {
   });
 
   it('that holds an outcome in a newer format leaves the message unacknowledged, neither handled nor dead-lettered', async () => {
-    const recorded = { version: 2, kind: 'success', messages: [] } as never;
+    const recorded = { version: 3, kind: 'success', messages: [] } as never;
     const { world, runtime, facts } = await ordered({
       store: (inner) => ({
         ...{ name: 'memory', open: () => inner.open() },

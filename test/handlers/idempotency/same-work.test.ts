@@ -162,7 +162,7 @@ describe.each(['idempotent', 'effects'])('%s', (option) => {
       subscription: 'depot',
       ...guard,
       handle(delivery) {
-        const again = (way === 'directly' ? events : refunds).message(delivery.payload, { deliverAfterMs: minutes(1) });
+        const again = (way === 'directly' ? events : refunds).message(delivery.payload);
         if (option === 'idempotent') return success(again);
         outbox.add(inbox.transaction(delivery), again);
         return success();

@@ -195,7 +195,12 @@ describe('unmatched messages', () => {
 });
 
 it('keeps the keys of a minified class when the class and its methods are renamed', async () => {
-  const once = idempotent({ key: () => 'k', scope: 'once', store: memoryIdempotencyStore(), ttlMs: days(1) });
+  const once = idempotent({
+    key: () => 'k',
+    scope: { perEventType: 'billing' },
+    store: memoryIdempotencyStore(),
+    ttlMs: days(1),
+  });
   const ran: string[] = [];
   for (const name of ['a', 'b']) {
     const minified = Object.defineProperty(class {}, 'name', { value: name });

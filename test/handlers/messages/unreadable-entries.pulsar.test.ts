@@ -188,7 +188,7 @@ test.for(['shared', 'key-shared', 'failover'] as const)(
   async (type, { pulsar, proxy }) => {
     const name = await topicWith(pulsar, [['damaged'], ['good']]);
     for (let arrival = 0; arrival < 20; arrival++) proxy.corrupt('to-client', 'damaged');
-    const { seen, problems } = await work(proxy.serviceUrl, name, { type });
+    const { seen, problems } = await work(proxy.serviceUrl, name, { type, ordering: 'none' });
     await untilSettled(pulsar, name);
 
     expect(seen).toEqual(['good']);

@@ -278,7 +278,7 @@ describe('a retried message', () => {
         d.orderingKey?.fill(120);
         return d.attempt < 2 ? retry() : success();
       },
-      { type: 'key-shared' },
+      { type: 'key-shared', ordering: 'none' },
     );
     await world.publish('orders', 1, { orderingKey: Buffer.from('abc') });
     await world.clock.advanceBy(seconds(60));

@@ -51,7 +51,7 @@ it('an outbox row with an incompatible schema is marked as rejected, and blocks 
 });
 
 it('an outbox row uses format version 2 only if an older relay would publish it wrongly', () => {
-  const messages = [plain, { ...plain, schema }, { ...plain, producer: { encryptWith: ['key'] } }];
+  const messages = [plain, { ...plain, schema }, { ...plain, producer: { keyHash: 'boost' as const } }];
   const headers = messages.map((message): unknown => JSON.parse(encodeOutboxRecord('mails', message).headers));
   expect(headers).toMatchObject([{ version: 1 }, { version: 2 }, { version: 2 }]);
 });

@@ -23,6 +23,7 @@ function openShop(output = cards) {
     source: orders,
     subscription: 'pay',
     idempotent: once,
+    publishes: [output],
     redelivery: { maxDeliveries: 1 },
     handle: () => ((runs += 1), success(output.message(CARD))),
   });
@@ -57,7 +58,7 @@ it('a worker without the codec neither runs the duplicate nor publishes cipherte
 });
 
 it('an outbox row hides its payload, and waits for a relay that has the codec', async () => {
-  const { outbox, add, read } = openShop();
+  const { outbox, pay, add, read } = openShop();
   await outbox.open({ workflowCodec });
   add();
   expect(read('SELECT hex(payload) FROM pulsework_outbox').join()).not.toContain(
@@ -65,7 +66,7 @@ it('an outbox row hides its payload, and waits for a relay that has the codec', 
   );
 
   for (const codec of [undefined, workflowCodec]) {
-    await using kit = await testRuntime({ handlers: [], outbox, workflowCodec: codec });
+    await using kit = await testRuntime({ handlers: [pay], outbox, workflowCodec: codec });
     await kit.advanceBy(minutes(1));
     expect(kit.published(cards).map(({ payload }) => payload)).toEqual(codec ? [CARD] : []);
   }

@@ -32,11 +32,12 @@ async function startApi() {
 
 it("a publish first creates the subscriptions that want the topic's earlier messages, and no others", async () => {
   const { runtime, backlogs } = await startApi();
-  expect(backlogs('orders')).toEqual({});
+  expect(() => backlogs('orders')).toThrow('does not exist');
 
   await runtime.publisher(orders).publish('A-1');
 
-  expect([backlogs('orders'), backlogs('payments')]).toEqual([{ billing: 1, shipping: 1 }, {}]);
+  expect(backlogs('orders')).toEqual({ billing: 1, shipping: 1 });
+  expect(() => backlogs('payments')).toThrow('does not exist');
 });
 
 it('so does the outbox relay', async () => {

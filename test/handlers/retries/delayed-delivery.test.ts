@@ -87,7 +87,9 @@ describe('client-side delayed delivery', () => {
   it.each(['shared', 'key-shared'] as const)(
     'Y-20, Y-22: on %s holds only the message id, and the first run is attempt 1',
     async (type) => {
-      const { world, seen, handler } = setUp({ type }, ({ attempt }) => (attempt === 1 ? retryAfter(5) : success()));
+      const { world, seen, handler } = setUp({ type, ordering: 'none' }, ({ attempt }) =>
+        attempt === 1 ? retryAfter(5) : success(),
+      );
       const runtime = await world.start({ handlers: [handler], transport: withoutDelays(world) });
       const at = String(world.clock.now() + seconds(30));
       await world.publish('t', 'late', { properties: { 'pulsework-deliver-at': at }, key: 'k' });

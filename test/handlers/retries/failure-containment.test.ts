@@ -290,7 +290,9 @@ it.each(['shared', 'key-shared', 'failover'] as const)(
       await new Promise<void>((resolve) => world.clock.setTimer(1_000, resolve));
       return success();
     };
-    await world.start({ handlers: [handler(slow, { type, concurrency: 1, redelivery: { maxDeliveries: 1 } })] });
+    await world.start({
+      handlers: [handler(slow, { type, ordering: 'none', concurrency: 1, redelivery: { maxDeliveries: 1 } })],
+    });
     for (let i = 0; i < 5; i++) await world.publish('t', i);
     for (let i = 0; i < 3; i++) {
       await world.clock.advanceBy(700);

@@ -113,7 +113,10 @@ describe('the handler outcome retry()', () => {
   it.each(['exclusive', 'failover', 'shared', 'key-shared'] as const)(
     'passes the attempt numbers 1, 2 and 3 to the handler on a subscription of type %s',
     async (type) => {
-      const { runs } = await startHandler((order) => (order.attempt < 3 ? retry() : success()), { type });
+      const { runs } = await startHandler((order) => (order.attempt < 3 ? retry() : success()), {
+        type,
+        ordering: 'none',
+      });
       await world.publish('orders', { id: 'a' });
       await world.clock.advanceBy(seconds(60));
       expect(runs.map((run) => run.slice(0, 3))).toEqual(['a#1', 'a#2', 'a#3']);

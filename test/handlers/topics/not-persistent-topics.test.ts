@@ -60,6 +60,7 @@ describe('a handler of a non-persistent topic', () => {
   it.each(['shared', 'key-shared', 'failover'] as const)('retries in memory on %s', async (type) => {
     const twice = handler((payload, attempt) => (payload === 'bad' && attempt < 3 ? retry('later') : success()), {
       type,
+      ordering: 'none',
     });
     await using kit = await testRuntime([twice]);
     await publish(kit, 'bad', 'good');

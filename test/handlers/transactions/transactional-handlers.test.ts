@@ -124,14 +124,14 @@ const MANY = ['shared', 'key-shared'] as const;
 describe('a transactional ack that failed or may have failed', () => {
   it.each(MANY)('on %s aborts the transaction, which redelivers the message as the same attempt', async (type) => {
     scripted.script.acknowledge = [answerLost()];
-    expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1, 1] });
+    expect(await run([answers], { type, ordering: 'none' })).toEqual({ ...DONE, attempts: [1, 1] });
     const first = ['t1 begin', 't1 publish out', 't1 publish out', 't1 acknowledge 1:0:-1', 't1 abort'];
     expect(scripted.asked).toEqual([...first, ...WHOLE('t2')]);
   });
 
   it.each(SINGLE)('on %s is followed by one redelivery request after the abort (T-17)', async (type) => {
     scripted.script.acknowledge = [answerLost()];
-    expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1, 1] });
+    expect(await run([answers], { type, ordering: 'none' })).toEqual({ ...DONE, attempts: [1, 1] });
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
   });
 
@@ -139,7 +139,7 @@ describe('a transactional ack that failed or may have failed', () => {
     'on %s is retried in a new transaction without rerunning the handler if the ack was never sent',
     async (type) => {
       scripted.script.acknowledge = [notSent(), notSent('TRANSACTION_ENDED', false)];
-      expect(await run([answers], { type }, seconds(5))).toEqual({ ...DONE, attempts: [1] });
+      expect(await run([answers], { type, ordering: 'none' }, seconds(5))).toEqual({ ...DONE, attempts: [1] });
       const refused = (t: string) => [...WHOLE(t).slice(0, 4), `${t} abort`];
       expect(scripted.asked).toEqual([...refused('t1'), ...refused('t2'), ...WHOLE('t3')]);
       expect(world.telemetry.runs).toMatchObject([{ end: 'settled', failedCalls: ['acknowledging', 'acknowledging'] }]);
@@ -160,7 +160,7 @@ describe('a transactional ack that failed or may have failed', () => {
 
   it.each(MANY)('on %s causes an immediate redelivery if the ack never reached the broker', async (type) => {
     scripted.script.acknowledge = [fails()];
-    expect(await run([answers], { type }, seconds(1))).toEqual({ ...DONE, attempts: [1, 1] });
+    expect(await run([answers], { type, ordering: 'none' }, seconds(1))).toEqual({ ...DONE, attempts: [1, 1] });
     expect(scripted.asked.slice(3)).toEqual(['t1 acknowledge 1:0:-1', 't1 abort', 'redeliver 1:0:-1', ...WHOLE('t2')]);
   });
 
@@ -219,7 +219,7 @@ describe("a transactional handler's commit", () => {
     'with TRANSACTION_OUTCOME_UNKNOWN on %s does not rerun the handler if the transaction did commit',
     async (type) => {
       scripted.script.commit = [answerLost('TRANSACTION_OUTCOME_UNKNOWN', false)];
-      expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1] });
+      expect(await run([answers], { type, ordering: 'none' })).toEqual({ ...DONE, attempts: [1] });
       expect(scripted.asked[5]).toBe('redeliver 1:0:-1');
       expect(scripted.asked.filter((asked) => asked.includes('publish'))).toHaveLength(2);
     },
@@ -237,7 +237,7 @@ describe("a transactional handler's commit", () => {
           )(async () => undefined).catch((error: unknown) => error);
         },
       ];
-      expect(await run([answers], { type })).toEqual({ ...DONE, attempts: [1, 1] });
+      expect(await run([answers], { type, ordering: 'none' })).toEqual({ ...DONE, attempts: [1, 1] });
       expect(scripted.asked.slice(-5)).toEqual(WHOLE('t2'));
     },
   );

@@ -38,7 +38,15 @@ it.each([
   const results = topic('results');
   const runs: number[] = [];
   const handler = defineHandler({
-    ...{ name: 'h', source: topic(TOPIC), subscription: 's', publishes: [results], transactional: true, type },
+    ...{
+      name: 'h',
+      source: topic(TOPIC),
+      subscription: 's',
+      publishes: [results],
+      transactional: true,
+      type,
+      ordering: 'none',
+    },
     handle: ({ attempt }) => {
       runs.push(attempt);
       return success(results.message('done'));

@@ -58,7 +58,7 @@ describe('after a commit with an unknown outcome, a prefetched duplicate of the 
         throw unknown();
       },
     ];
-    const { runtime, runs } = await start(scripted.transport, { type });
+    const { runtime, runs } = await start(scripted.transport, { type, ordering: 'none' });
     await world.publish('jobs', 1, { key: 'k' });
     await world.clock.advanceBy(seconds(100));
     const results = (await world.read('out')).map(payloadOf);
@@ -137,7 +137,7 @@ describe('a disconnect between a transactional ack and the commit', () => {
         return Object.assign(transaction, { commit });
       },
     });
-    const { runtime, runs } = await start(transport, { type });
+    const { runtime, runs } = await start(transport, { type, ordering: 'none' });
     await broker.publish('jobs', { payload: Buffer.from('1'), key: 'k', properties: {} });
     await world.clock.advanceBy(seconds(100));
 

@@ -122,7 +122,7 @@ it.each([
   world.outcome = ({ payload }) => success(invoices.message(payload));
   const letters = world.letters([world.handler(options)]);
 
-  expect(await letters.redrive()).toMatchObject({ completed: 3 });
+  expect(await letters.redrive({ allowReordering: 'ordering' in options })).toMatchObject({ completed: 3 });
 
   expect(broker.stats('invoices').messagesIn).toBe(3);
   expect(await listAll(letters)).toEqual([]);

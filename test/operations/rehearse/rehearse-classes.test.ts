@@ -20,7 +20,9 @@ function classes(name: string, step: string) {
   class Billing {
     constructor(@Inject(RuntimeRef) @inject(RuntimeRef) readonly runtime: RuntimeRef) {}
 
-    @Subscribe(topic('orders'), { idempotent: idempotent({ key: () => 'a', scope: 'once', store, ttlMs: days(1) }) })
+    @Subscribe(topic('orders'), {
+      idempotent: idempotent({ key: () => 'a', scope: `billing/${name}.charge`, store, ttlMs: days(1) }),
+    })
     charge() {
       return success();
     }

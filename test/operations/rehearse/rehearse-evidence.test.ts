@@ -285,7 +285,7 @@ test.each([
   ['key-shared', 'failover', false],
   ['failover', 'shared', false],
 ])('a rehearsal warns when a subscription changes from %s to %s, with status: %s', async (before, after, status) => {
-  const release = (type: string) => ({ handlers: [handler({ type })], status });
+  const release = (type: string) => ({ handlers: [handler({ type, ordering: 'none' })], status });
   const fleet = await startFleet(release(before));
 
   expect(await verdictOf(fleet, release(before))).toMatchObject(passes());

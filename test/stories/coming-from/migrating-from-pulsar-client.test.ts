@@ -36,7 +36,7 @@ it.each([
   const fleet = await startFleet({ handlers: [] });
   const consumer = startOldConsumer(fleet, old, charged, 2);
   await placeOrders(fleet, ORDERS.slice(0, 4));
-  await fleet.deploy(billing(collectInto(charged), { type }));
+  await fleet.deploy(billing(collectInto(charged), { type, ordering: 'none' }));
   await placeOrders(fleet, ORDERS.slice(4, 7));
   consumer.close();
   await fleet.advanceBy(minutes(1));

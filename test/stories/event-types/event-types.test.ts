@@ -111,7 +111,7 @@ describe('add a type', () => {
     await send(fleet, ['created', 'refunded']);
     expect(fleet.deadLetters(events)[0]?.reason).toContain('no route matches field "type" with "refunded"');
     await fleet.deploy(next);
-    await withLetters(fleet, (letters) => letters.redrive());
+    await withLetters(fleet, (letters) => letters.redrive({ allowReordering: true }));
     expect(histories()).toEqual(['created,refunded']);
   });
 
@@ -247,7 +247,7 @@ it('routes of a request-scoped Inversify class run in a worker and in a redrive'
   const fleet = await startFleet(release(OLD_TYPES));
   await send(fleet, ['created', 'refunded']);
   await fleet.deploy(() => ({ handlers: [Orders], resolve: inversifyResolver(new Container()) }));
-  await withLetters(fleet, (letters) => letters.redrive());
+  await withLetters(fleet, (letters) => letters.redrive({ allowReordering: true }));
   await send(fleet, ['paid']);
   expect(histories()).toEqual(['created,refund,paid']);
 });

@@ -54,11 +54,11 @@ describe.each([
   const mails = topic<string>('mails');
 
   /** `options` are added to both handlers. */
-  async function startMailer(options: HandlerOptions = {}) {
+  async function startMailer(optionsOf: (source: { readonly name: string }) => HandlerOptions = () => ({})) {
     const sent: string[] = [];
     const fleet = await startFleet(({ sleep }) => {
       const send = (address: string) => sleep(sendMs).then(() => void sent.push(address));
-      const Subscribe = (source: never, own: object) => decorators.Subscribe(source, { ...own, ...options });
+      const Subscribe = (source: never, own: object) => decorators.Subscribe(source, { ...own, ...optionsOf(source) });
       const require = (name: string) => (name === 'pulsework' ? pulsework : { ...decorators, Subscribe });
       const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send, require }) as { Mailer: new () => object };
       return { handlers: [Mailer] };
@@ -82,13 +82,10 @@ describe.each([
   });
 
   it('sends each mail of a duplicated flood once if both handlers are idempotent', async () => {
-    const once = idempotent({
-      key: ({ payload }) => String(payload),
-      scope: 'once',
-      store: memoryIdempotencyStore(),
-      ttlMs: days(7),
-    });
-    const { fleet, sent } = await startMailer({ idempotent: once });
+    const store = memoryIdempotencyStore();
+    const { fleet, sent } = await startMailer(({ name }) => ({
+      idempotent: idempotent({ key: ({ payload }) => String(payload), scope: name, store, ttlMs: days(7) }),
+    }));
     const flood = ids('news', 40);
     await publishFlood(fleet, [...flood, ...flood]);
     await fleet.advanceBy(minutes(2));

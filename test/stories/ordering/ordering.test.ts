@@ -49,7 +49,7 @@ async function book(fleet: TestFleet, amounts: number[], thenWaitMs = minutes(1)
 }
 
 const redrive = (fleet: TestFleet) =>
-  fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive());
+  fleet.operate((config, transport) => new DeadLetters({ ...config, transport }).redrive({ allowReordering: true }));
 
 async function addPartition(fleet: TestFleet) {
   fleet.broker.growPartitions('bookings', 5);

@@ -39,7 +39,7 @@ it('erasing removes the reason of a skip and the error of a poison outcome', asy
   await erase(fleet, { keys: ['a', 'b'] });
 
   const times = { nowMs: fleet.clock.now(), leaseMs: 1_000 };
-  const records = await Promise.all(['a', 'b'].map((key) => store.claim(`billing/charge\t${key}`, 'test', times)));
+  const records = await Promise.all(['a', 'b'].map((key) => store.claim(`charges\t${key}`, 'test', times)));
   expect(records).toMatchObject([{ outcome: { kind: 'skip' } }, { outcome: { kind: 'poison' } }]);
   expect(JSON.stringify(records)).not.toContain('Ann');
 });

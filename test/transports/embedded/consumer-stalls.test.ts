@@ -35,7 +35,7 @@ async function start(transport: EmbeddedTransport, outcome: () => Outcome, type:
   const { logger, problems } = problemLog();
   const seen: string[] = [];
   const handler = defineHandler({
-    ...{ name: 'h', source, subscription: 's', type },
+    ...{ name: 'h', source, subscription: 's', type, ordering: 'none' },
     handle: (delivery) => {
       seen.push(textOf(delivery));
       return outcome();

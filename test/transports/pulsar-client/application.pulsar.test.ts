@@ -23,7 +23,9 @@ test.for<{ name: string; options: Pick<HandlerOptions, 'ordering'>; warns: boole
   const source = topic(pulsar.newTopic());
   let isHandled = false;
   const handle = () => ((isHandled = true), success());
-  const handlers = [defineHandler({ name: 'h', source, subscription: 's', type: 'key-shared', handle, ...options })];
+  const handlers = [
+    defineHandler({ name: 'h', source, subscription: 's', type: 'key-shared', ordering: 'none', handle, ...options }),
+  ];
   const transport = official({ module, serviceUrl: pulsar.serviceUrl });
   const runtime = closedAfterTest(await Runtime.start({ transport, handlers, logger }));
 

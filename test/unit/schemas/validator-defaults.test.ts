@@ -169,11 +169,14 @@ describe.each([
     expect(() => roundTrip(z.array(part), [undefined])).toThrow(/^a.0 must be set/);
   });
 
-  it('prefers a default that the validator normalizes to null', () => {
+  it('delivers a default that the validator would normalize unchanged, or refuses it', () => {
     const field = z.string().toLowerCase().default('EN').nullable();
     const codec = codecOf(field);
 
-    expect(field.parse(codec.decode(codec.encode({})).a)).toBe(codec.name === 'avro' ? 'en' : 'EN');
+    const deliver = () => field.parse(codec.decode(codec.encode({})).a);
+
+    if (codec.name === 'avro') expect(deliver).toThrow('a must be set');
+    else expect(deliver()).toBe('EN');
   });
 
   it('accepts two equal records with one title', () => {

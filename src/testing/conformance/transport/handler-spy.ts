@@ -41,6 +41,7 @@ export async function startHandler(
         source: topic,
         subscription: TEST_SUBSCRIPTION_NAME,
         redelivery,
+        ordering: 'none',
         ...options,
         handle,
       }),

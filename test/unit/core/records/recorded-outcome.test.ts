@@ -92,10 +92,10 @@ describe('a handler outcome stored for deduplication', () => {
   });
 
   it('from a newer format version is rejected with STORE_FORMAT_UNKNOWN, and the error names that version', () => {
-    expect(() => fromRecordedOutcome({ version: 2, kind: 'success', messages: [] } as never)).toThrow(
+    expect(() => fromRecordedOutcome({ version: 3, kind: 'success', messages: [] } as never)).toThrow(
       expect.objectContaining({
         code: 'STORE_FORMAT_UNKNOWN',
-        message: expect.stringContaining('version 2') as string,
+        message: expect.stringContaining('version 3') as string,
       }) as Error,
     );
   });
