@@ -40,7 +40,8 @@ const MISTAKES = Object.entries({
     'a batch is read-only',
   'defineHandler({ ...named, handle: async ({ payload }) => void payload });': NO_OUTCOME,
   'defineHandler({ ...named, handle: (_: Delivery<number>) => success() });': WRONG_PAYLOAD,
-  'defineHandler({ ...named, batch: {}, concurency: 2, handle: (all) => all.map(() => success()) });': TYPO,
+  'defineHandler({ ...named, batch: {}, concurency: 2, handle: (all) => new Map(all.map((each) => [each, success()])) });':
+    TYPO,
   'export class E { @Signal(z.string()) a(_: number) {} }': 'ParameterMustAccept<string>',
   "export class F { @Query({ result: z.number() }) a() { return ''; } }": 'MethodMustReturn<number>',
   "@Workflow('g', { version: 1, input: z.string() }) export class G { async run(_: ExtendedFlow<G>, _n: number) {} }":

@@ -13,6 +13,7 @@ import { Workflow, WorkflowsRef, defineWorkflow, startOn, stepResult } from 'pul
 import type * as Workflows from 'pulsework/workflow';
 import { UNSET, type Row } from './covering-array.js';
 import { BankDown, BankError, Note, optionsAt, pluginsOf, textOfDelivery } from './samples.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 
 export type Style = 'function' | 'decorator';
 
@@ -85,7 +86,10 @@ export function buildConfig({ style, row }: Application, surroundings: Surroundi
   if (has(row, 'step.remote')) handlers.push(packer(row));
   const className = has(row, 'class.name') ? 'Payments' : 'Billing';
   const names = handlers.map((each) => (typeof each === 'function' ? className : each.name));
+  const storesOutputs = database !== undefined || has(row, 'handler.idempotent');
   return {
+    // A stored message for an encrypted topic is refused without a codec.
+    ...(storesOutputs && when('topic.producer.encryptWith', { workflowCodec: testCodec() })),
     ...options,
     handlers,
     only: when('runtime.only', workflows === undefined ? names : [...names, 'ship']),

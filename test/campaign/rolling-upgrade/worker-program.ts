@@ -104,7 +104,7 @@ const recorder = (source: string, step: string) =>
     ...on(source, step),
     idempotent: api.idempotent(topicOf(source), {
       key: byOrder.id,
-      scope: 'once',
+      scope: step,
       store: api.postgresIdempotencyStore(database),
       ttlMs,
     }),

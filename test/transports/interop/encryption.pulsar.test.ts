@@ -12,6 +12,7 @@ import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 import { SILENT, message, numbers, publishAll, specOf } from '../../support/pulsar-client/message-kit.js';
 import { PATIENCE_MS, receive, textOf } from '../../support/received.js';
 import { test } from '../../support/servers/real-pulsar/integration-test.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 
 const publicKeyEncoding = { type: 'spki', format: 'pem' } as const;
 const KEYS = {
@@ -28,6 +29,7 @@ const KEYS = {
 };
 const dataUrl = (pem: string): string => `data:application/x-pem-file;base64,${Buffer.from(pem).toString('base64')}`;
 const encryptWith = ['app'];
+const workflowCodec = testCodec();
 
 async function start(
   serviceUrl: string,
@@ -36,7 +38,7 @@ async function start(
   outbox?: RuntimeOptions['outbox'],
 ): Promise<void> {
   const transport = wire({ serviceUrl, encryptionKeys: { app } });
-  const runtime = await Runtime.start({ transport, handlers, outbox, logger: SILENT });
+  const runtime = await Runtime.start({ transport, handlers, outbox, workflowCodec, logger: SILENT });
   onTestFinished(async () => {
     await runtime.drain();
   });
@@ -157,7 +159,7 @@ test('an outbox message is encrypted even when the relay does not know its topic
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const database = closedAfterTest(new Database(join(folder, 'service.db')));
   const outbox = sqliteOutbox({ database });
-  await outbox.open();
+  await outbox.open({ workflowCodec });
   database.exec('BEGIN');
   outbox.add(database, secrets.message('confidential'));
   database.exec('COMMIT');

@@ -45,7 +45,7 @@ inject(Tenant)(Desk, undefined, 0);
 class Methods {
   @RequiresTenant()
   @Subscribe(commands, { subscription: 'batch', batch: { maxMessages: 3, maxWaitMs: 10 } })
-  batch(deliveries: readonly Delivery[]): Outcome[] {
+  batch(deliveries: readonly Delivery[]): Map<Delivery, Outcome> {
     return new Map(deliveries.map((each) => [each, run(each)]));
   }
 
