@@ -13,5 +13,13 @@ export type BreakKind = 'sample' | 'example' | 'export' | 'name' | 'flag';
 export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   { heading: 'Workflow code', breaks: ['sample docs/guides/testing-workflows/1.ts'] },
   { heading: 'Sagas', breaks: ['name nothingToUndo'] },
+  {
+    heading: 'Idempotency keys and scopes',
+    breaks: [
+      'example examples/06-testing/main.ts',
+      'example examples/06-testing/services.ts',
+      'example examples/10-outbox-postgres/services.ts',
+    ],
+  },
   { heading: 'Transactions', breaks: ['name guardTransactions'] },
 ];

@@ -6,7 +6,7 @@ import { SyncOutbox } from '../../runtime/effects/outbox.js';
 import { MemoryOutboxStore, type MemoryOutboxTransaction } from '../../stores/memory/memory-outbox-store.js';
 import { MemoryEffectStore } from '../../stores/memory/memory-effect-store.js';
 import { systemClock } from '../../system/system-clock.js';
-import { txOfRunningCaller } from '../../system/transaction-run.js';
+import { isKeptByCaller } from '../../system/transaction-run.js';
 
 export class MemoryOutbox extends SyncOutbox<MemoryOutboxTransaction> {
   declare readonly store: MemoryOutboxStore;
@@ -24,7 +24,7 @@ export class MemoryOutbox extends SyncOutbox<MemoryOutboxTransaction> {
 
   /** The transactional inbox for `effects({ store })`. Its records commit with this outbox's transactions. */
   effects(): EffectStore<MemoryOutboxTransaction> {
-    return new MemoryEffectStore({ begin: () => this.begin(), txOfRunningCaller }, this.#clock);
+    return new MemoryEffectStore({ begin: () => this.begin(), isKeptByCaller }, this.#clock);
   }
 }
 

@@ -1,5 +1,6 @@
 // The remedies of docs/reference/known-limits.md and of the workflow guides, each in its worst ordinary case.
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -554,7 +555,7 @@ it.each([
     store: outbox.effects(),
     scope: 'debits',
     ttlMs: days(30),
-    ...(usesStepKey && { key: (delivery) => remoteStep(delivery)?.idempotencyKey ?? delivery.originId }),
+    key: usesStepKey ? (delivery) => remoteStep(delivery)?.idempotencyKey ?? delivery.originId : brokerMessageKey,
   });
   let debitCount = 0;
   const debit = defineHandler({

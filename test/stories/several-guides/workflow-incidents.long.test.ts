@@ -3,6 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
+  brokerMessageKey,
   days,
   defineHandler,
   effects,
@@ -335,7 +336,12 @@ describe('a remote charge', () => {
     async function beginCharge(key?: typeof keyOf) {
       const { fleet, payments } = await openShop({});
       const outbox = memoryOutbox();
-      const inbox = effects(charges, { store: outbox.effects(), scope: 'charges', ttlMs: days(30), key });
+      const inbox = effects(charges, {
+        store: outbox.effects(),
+        scope: 'charges',
+        ttlMs: days(30),
+        key: key ?? brokerMessageKey,
+      });
       const service = await fleet.startService(({ sleep }) => {
         async function handle(delivery: Delivery<string>) {
           const tx = inbox.transaction(delivery);

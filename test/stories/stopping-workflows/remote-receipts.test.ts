@@ -23,6 +23,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { readFormatVersion } from '../../../src/core/records/workflow-journal.js';
 import { running, startFleet } from '../support/story.js';
+import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 
 const charges = topic<string>('charges');
 const refunds = topic('refunds');
@@ -75,7 +76,7 @@ async function shop({ run = stoppingCharge, limits, kind = 'plain', firstReplyAf
         ? defineHandler({
             ...options,
             batch: { maxMessages: 10 },
-            handle: (deliveries) => Promise.all(deliveries.map(handle)),
+            handle: (deliveries) => awaitOutcomeOfEach(deliveries, handle),
           })
         : defineHandler({ ...options, ...(kind === 'transactional' && { transactional: true }), handle });
     const refund = (delivery: Delivery) => (refunded.push(delivery.payload), stepResult(delivery, null));

@@ -33,7 +33,12 @@ test('a rolling upgrade from the last release and back loses no retry, outbox me
     const orders = api.topic<number>('orders');
     const receipts = api.topic<number>('receipts');
     const outbox = api.postgresOutbox(database);
-    const inbox = api.effects(orders, { store: api.postgresEffects(database), scope: 'bill', ttlMs: api.days(1) });
+    const inbox = api.effects(orders, {
+      key: ({ topic, originId }) => `${topic} ${originId}`,
+      store: api.postgresEffects(database),
+      scope: 'bill',
+      ttlMs: api.days(1),
+    });
     const ship = api.defineWorkflow({
       name: 'ship',
       version: 1,

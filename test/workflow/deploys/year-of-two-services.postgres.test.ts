@@ -81,7 +81,12 @@ class Service {
       name: this.name,
       source,
       subscription: this.name,
-      idempotent: idempotent(source, { key: ({ payload }) => String(payload), store: database.keys, ttlMs: days(20) }),
+      idempotent: idempotent(source, {
+        key: ({ payload }) => String(payload),
+        scope: this.name,
+        store: database.keys,
+        ttlMs: days(20),
+      }),
       handle: ({ payload }) => (this.handled.push(payload), success()),
     });
     const runtime = await Runtime.start({ ...options, handlers: [handler], outbox: database.outbox });

@@ -24,6 +24,16 @@ const strict = defineWorkflow({ name: 'strict', version: 1, input: z.number(), r
 const CALLS: readonly [string, (flow: Loose) => Promise<unknown>, string][] = [
   ['an invalid child name', (flow) => flow['child']!('a/b', 1), 'a workflow name may contain only'],
   ['starting itself as a child', (flow) => flow['child']!('job', null, { id: '1' }), 'would otherwise wait for itself'],
+  [
+    'attributes in a Map',
+    (flow) => flow['child']!('strict', 1, { attributes: new Map([['a', 'b']]) }),
+    '"attributes" must be an object',
+  ],
+  [
+    'URLSearchParams for setAttributes',
+    (flow) => flow['setAttributes']!(new URLSearchParams('a=b')),
+    'takes an object',
+  ],
   ['attributes', (flow) => flow['child']!('strict', 1, { attributes: { a: 5 } }), '"attributes" must be an object'],
   ['null step options', (flow) => flow['step']!('s', () => 1, null), '"options" must be an object, got null'],
   ['null signal options', (flow) => flow['signal']!('s', null), '"options" must be an object, got null'],

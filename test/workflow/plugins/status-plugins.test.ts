@@ -1,5 +1,5 @@
 // Plugins see workflows end or stop, add attributes to their starts, and cannot damage their events.
-import { type LogFields, type Plugin, type WorkflowStatusReport } from 'pulsework';
+import { aesGcmCodec, type LogFields, type Plugin, type WorkflowCodec, type WorkflowStatusReport } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -34,12 +34,17 @@ const parent = defineWorkflow({
   run: async (flow) => [await flow.child(order, 'completed', { id: 'c' }), await flow.signal('go', { timeoutMs: 1 })],
 });
 
-async function start(...plugins: Plugin[]) {
+function start(...plugins: Plugin[]) {
+  return startWithCodec(undefined, ...plugins);
+}
+
+async function startWithCodec(workflowCodec: WorkflowCodec | undefined, ...plugins: Plugin[]) {
   const lines: [string, LogFields | undefined][] = [];
   const keep = (message: string, fields?: LogFields): void => void lines.push([message, fields]);
   const store = memoryWorkflowStore();
   const kit = await testRuntime({
     plugins,
+    workflowCodec,
     logger: { debug: () => undefined, info: () => undefined, warn: keep, error: keep },
     workflows: { store, definitions: [order, parent], redact: [/secret/g] },
     workflowStore: store,
@@ -110,17 +115,34 @@ it('onCreate adds attributes to a start that travels through the topic, and onRe
 it.each<[string, NonNullable<Plugin['aroundPublish']>]>([
   ['replaces', ({ topic, message }, next) => next({ topic, message: { ...message, payload: Buffer.from('{}') } })],
   ['overwrites', (request, next) => (request.message.payload?.fill(0), next(request))],
-])('workflows run if a plugin %s every payload, and the worker warns once', async (_, aroundPublish) => {
-  const flags = new Set<boolean | undefined>();
-  const inner: Plugin = { name: 'inner', aroundPublish: (each, next) => (flags.add(each.isWorkflowEvent), next(each)) };
-  const { kit, lines } = await start({ name: 'p', aroundPublish }, inner);
+])(
+  'with workflowCodec, workflows run if a plugin %s every payload, and the worker warns once',
+  async (_, aroundPublish) => {
+    const flags = new Set<boolean | undefined>();
+    const inner: Plugin = {
+      name: 'inner',
+      aroundPublish: (each, next) => (flags.add(each.isWorkflowEvent), next(each)),
+    };
+    const codec = aesGcmCodec({ keys: { k1: Buffer.alloc(32).toString('base64') }, encryptWith: 'k1' });
+    const { kit, lines } = await startWithCodec(codec, { name: 'p', aroundPublish }, inner);
 
-  const handle = await kit.workflows.start(parent, { id: 'A', input: null });
-  await kit.advanceBy(HOUR_MS);
+    const handle = await kit.workflows.start(parent, { id: 'A', input: null });
+    await kit.advanceBy(HOUR_MS);
 
-  expect(await handle.describe()).toMatchObject({ status: 'completed' });
-  expect(flags).toEqual(new Set([true]));
-  expect(lines).toMatchObject([[expect.stringContaining('made a workflow event unreadable'), { plugin: 'p' }]]);
+    expect(await handle.describe()).toMatchObject({ status: 'completed' });
+    expect(flags).toEqual(new Set([true]));
+    expect(lines).toMatchObject([[expect.stringContaining('made a workflow event unreadable'), { plugin: 'p' }]]);
+  },
+);
+
+it('without workflowCodec, a start rejects if a plugin encrypts its event', async () => {
+  const { kit } = await start({
+    name: 'p',
+    aroundPublish: (each, next) => (each.message.payload?.fill(0), next(each)),
+  });
+
+  await expect(kit.workflows.start(parent, { id: 'A', input: null })).rejects.toThrow('set "workflowCodec"');
+  expect(await kit.workflows.list()).toEqual([]);
 });
 
 it('a start rejects if a plugin makes its event invalid', async () => {

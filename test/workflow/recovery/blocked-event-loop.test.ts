@@ -89,8 +89,8 @@ it.each(Object.entries(KINDS))('a %s does not start after a takeover during its 
 
 it('a transactional step rolls back if another worker took over while it blocked', async () => {
   const ledger = await sqliteLedger();
-  const debit = vi.fn<() => Promise<void>>(async () => {
-    ledger.debit();
+  const debit = vi.fn<(context: { readonly tx: object }) => Promise<void>>(async ({ tx }) => {
+    ledger.debit(tx);
     clock.leap(seconds(45));
     await takeOver();
   });

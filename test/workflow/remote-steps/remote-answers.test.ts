@@ -1,6 +1,7 @@
 // How a remote step's reply reaches the workflow: its transaction, its topic, and resending after a failure.
 import {
   Runtime,
+  brokerMessageKey,
   consoleLogger,
   defineHandler,
   effects,
@@ -70,7 +71,12 @@ describe("a remote step's reply reaches the request's reply topic despite the ha
 
   it("when it is added to the outbox with the handler's effects", async () => {
     const outbox = memoryOutbox();
-    const bank = effects<MemoryOutboxTransaction, Charge>({ store: outbox.effects(), ttlMs: hours(1) });
+    const bank = effects<MemoryOutboxTransaction, Charge>({
+      key: brokerMessageKey,
+      scope: 'inbox',
+      store: outbox.effects(),
+      ttlMs: hours(1),
+    });
     const handler = defineHandler({
       name: 'Bank.charge',
       source: charges,
@@ -114,6 +120,7 @@ it("an idempotent handler that returned stepFailure runs again for the remote st
     subscription: 'bank',
     idempotent: idempotent(charges, {
       key: (delivery) => remoteStep(delivery)?.idempotencyKey ?? '',
+      scope: 'charges',
       store,
       ttlMs: hours(24),
     }),

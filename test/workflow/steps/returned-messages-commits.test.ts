@@ -1,8 +1,8 @@
 // Returned messages of transactional steps, also beside workers of the last release.
 import { PulseworkError, days, hours, minutes, seconds } from 'pulsework';
-import { sqliteEffects } from 'pulsework/sqlite';
+import { sqliteEffects, type SqliteDatabase } from 'pulsework/sqlite';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { EffectStore } from '../../../src/ports/effect-store.js';
 import { toSqliteConnection } from '../../../src/stores/sqlite/database/sqlite-driver.js';
@@ -12,16 +12,17 @@ import { sqliteDrivers } from '../../support/fixtures/metadata-places.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { current, twoReleases } from '../../support/workflow/two-releases.js';
 import { charged, entriesOf, ledger, refunded } from './ledger-kit.js';
+import { sqliteFileForTest } from '../../support/fixtures/sqlite-file.js';
 
 const ORDER = { name: 'order', version: 1, input: z.null(), publishes: [ledger] };
 const START = { id: 'A', input: null };
 
 /** A database whose connection can break between a commit and its answer. */
-function openBank() {
-  const database = new sqliteDrivers['libsql']!(':memory:');
-  onTestFinished(() => void database.close());
+async function openBank() {
+  const { database, file } = sqliteFileForTest(sqliteDrivers['libsql']!);
   database.exec('CREATE TABLE entries (entry TEXT)');
-  const direct: EffectStore<object> = sqliteEffects({ database });
+  const direct: EffectStore<object> = sqliteEffects(file);
+  await direct.open();
   const link = { breaksAtCommit: false, isBroken: false };
   const effects: EffectStore<object> = {
     name: direct.name,
@@ -44,7 +45,7 @@ function openBank() {
     effects,
     link,
     repair: () => Object.assign(link, { breaksAtCommit: false, isBroken: false }),
-    write: (entry: string) => void database.exec(`INSERT INTO entries VALUES ('${entry}')`),
+    write: (tx: object, entry: string) => void (tx as SqliteDatabase).exec(`INSERT INTO entries VALUES ('${entry}')`),
     read: () =>
       toSqliteConnection(database)
         .prepare('SELECT entry FROM entries')
@@ -53,12 +54,12 @@ function openBank() {
   };
 }
 
-type Bank = ReturnType<typeof openBank>;
+type Bank = Awaited<ReturnType<typeof openBank>>;
 
 function debit(flow: ExtendedFlow, { effects, write }: Bank, payment: string = 'p1'): Promise<string> {
-  return flow.step('debit', (step) => (write('debit'), charged(step, payment)), {
+  return flow.step('debit', (step) => (write(step.tx, 'debit'), charged(step, payment)), {
     effects,
-    compensate: (done) => (write('credit'), refunded(done)),
+    compensate: (done, { tx }) => (write(tx, 'credit'), refunded(done)),
   });
 }
 
@@ -79,7 +80,7 @@ describe('a transactional step', () => {
   }
 
   it('publishes the messages of a commit whose answer was lost, also after a cancellation', async () => {
-    const bank = openBank();
+    const bank = await openBank();
     bank.link.breaksAtCommit = true;
     const { fleet, handle } = await startOrder(bank);
     await handle().cancel();
@@ -93,7 +94,7 @@ describe('a transactional step', () => {
   });
 
   it('commits nothing if its message cannot be sent', async () => {
-    const bank = openBank();
+    const bank = await openBank();
     const { fleet, handle } = await startOrder(bank, 'x'.repeat(30));
     expect((await handle().describe())?.status).toBe('blocked');
     expect(bank.read()).toEqual([]);
@@ -106,7 +107,7 @@ describe('a transactional step', () => {
   });
 
   it('publishes in a retry what the terminated run had committed', async () => {
-    const bank = openBank();
+    const bank = await openBank();
     bank.link.breaksAtCommit = true;
     const { fleet, handle } = await startOrder(bank);
     await handle().terminate();
@@ -121,7 +122,7 @@ describe('a transactional step', () => {
   });
 
   it('does the same for its compensation', async () => {
-    const bank = openBank();
+    const bank = await openBank();
     const { fleet, handle } = await startOrder(bank);
     bank.link.breaksAtCommit = true;
     await handle().cancel();
@@ -142,11 +143,14 @@ it.for(['an upgrade', 'a rollback'])(
   'the messages of a commit whose answer was lost are published after %s',
   async (direction, context) => {
     skipWithoutCommit(context, LAST_RELEASE);
-    const bank = openBank();
+    const bank = await openBank();
     bank.link.breaksAtCommit = true;
     const { old, clock, addWorker, addClient, watchTopic } = await twoReleases((release) => {
       const announced = release.topic<string>(ledger.name);
-      const write = () => (bank.write('debit'), release.success(announced.message('debit')));
+      const write = ({ tx }: { readonly tx: object }) => (
+        bank.write(tx, 'debit'),
+        release.success(announced.message('debit'))
+      );
       const run = (flow: ExtendedFlow) => flow.step('debit', write, { effects: bank.effects });
       return [release.defineWorkflow({ ...ORDER, publishes: [announced], run })];
     }, LAST_RELEASE);

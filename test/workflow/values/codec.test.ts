@@ -1,5 +1,15 @@
 // Turning the workflow codec on, rotating its keys, and workers that cannot decode.
-import { Runtime, aesGcmCodec, consoleLogger, defineHandler, effects, minutes, success, type Plugin } from 'pulsework';
+import {
+  Runtime,
+  aesGcmCodec,
+  brokerMessageKey,
+  consoleLogger,
+  defineHandler,
+  effects,
+  minutes,
+  success,
+  type Plugin,
+} from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import {
   memoryOutbox,
@@ -142,7 +152,12 @@ it('a workflow with a remote step, a child workflow and an aroundPublish plugin 
 
 it("a remote step's reply is encoded with the workflow codec even when a process without the codec relays it from an outbox", async () => {
   const outbox = memoryOutbox();
-  const inbox = effects<MemoryOutboxTransaction>({ store: outbox.effects(), ttlMs: minutes(60) });
+  const inbox = effects<MemoryOutboxTransaction>({
+    key: brokerMessageKey,
+    scope: 'inbox',
+    store: outbox.effects(),
+    ttlMs: minutes(60),
+  });
   const handler = defineHandler({
     name: 'jobs',
     source: 'jobs',

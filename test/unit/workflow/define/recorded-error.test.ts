@@ -45,6 +45,10 @@ it.each(
     'a list with a custom header': { headers: ['x-shop', SECRET] },
     'a list with a standard header': { headers: ['Content-Type', 'text/csv', 'signature', SECRET] },
     "a request's list": { request: { headers: ['shop', SECRET] } },
+    "a request's body": { request: { headers: {}, body: `client_secret=${SECRET}` } },
+    "a request's query": { config: { headers: {}, query: { api_key: SECRET } } },
+    'a flat list': { upstreamHeaders: ['Authorization', SECRET] },
+    'a list with a Basic credential': { upstreamHeaders: ['signature', `Basic ${SECRET}`] },
     'a cause': { cause: errorWith({ request: { headers } }) },
     'a cause that is no error': { cause: { headers } },
   }),
@@ -69,8 +73,8 @@ it.each([
   expect(storedFieldsOf(fields)).toEqual(fields);
 });
 
-it("a history keeps a request's address, and the delay among an error's own headers", () => {
+it("a history omits a request, and keeps the delay among an error's own headers", () => {
   const fields = { request: { url: '/charge', headers }, headers: { ...headers, 'Retry-After': '3' } };
 
-  expect(storedFieldsOf(fields)).toEqual({ request: { url: '/charge', headers: {} }, headers: { 'Retry-After': '3' } });
+  expect(storedFieldsOf(fields)).toEqual({ headers: { 'Retry-After': '3' } });
 });
