@@ -151,7 +151,9 @@ async function hasCancellation(
   failed: WorkflowRecord,
   { journal }: WorkflowHistory,
 ): Promise<boolean> {
-  if (hasReceivedCancellation(journal)) return true;
+  // A cancellation that came too late has stopped nothing. One after the point of no return was forced.
+  const passedIndex = journal.findIndex((entry) => 'hasIrreversibleWork' in entry);
+  if (hasReceivedCancellation(journal.slice(passedIndex + 1))) return true;
   // A cancellation that arrives during the compensations stays unread.
   return (await operations.hasPendingEvent(failed, 'cancel')) || operations.hasLateCancellation(failed);
 }

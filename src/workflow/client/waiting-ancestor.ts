@@ -1,8 +1,8 @@
 // A rollback can wait at a step of a child that has ended. A retry of the child alone would change the answer to that
 // question while an operator looks for it.
 import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { describeKey, wrongStateError } from '../define/workflow-errors.js';
 import { stuckStepsOf } from '../records/stuck-commands.js';
 import type { ClientHost } from './client-host.js';
@@ -20,6 +20,25 @@ export async function requireNoWaitingAncestor(
     { name: record.name, id: record.id },
     `has a step that may have had its effect, and the rollback of ${describeKey(ancestor)} waits for it; retry that workflow instead, or answer its question first`,
   );
+}
+
+/** @throws WorkflowError ILLEGAL_STATE if a parent could undo this cancelled run after it has gone forward */
+export async function requireNoAwaitingParent(host: ClientHost, child: WorkflowRecord): Promise<void> {
+  if (child.parent === undefined) return;
+  const { name, id, at, isSaga = false } = child.parent;
+  const parent = await host.records.quiet.runs.read({ name, id }).catch(ignoreOutOfReach);
+  // A parent that cannot be read may belong to another service.
+  const isAwaited = parent === undefined ? isSaga : awaitsChild(parent, child, at);
+  if (!isAwaited) return;
+  throw wrongStateError(
+    { name: child.name, id: child.id },
+    `was cancelled, and the rollback of its parent ${describeKey({ name, id })} could still undo it; to keep the order, terminate the parent with its children, and retry the parent`,
+  );
+}
+
+function awaitsChild({ record, journal }: WorkflowSnapshot, child: WorkflowRecord, at: number): boolean {
+  const isCurrent = record.seed === child.parentSeed && !hasEnded(record.status);
+  return isCurrent && journal.filter(isCommandEntry)[at]?.awaits === undefined;
 }
 
 async function findWaitingAncestor(

@@ -16,7 +16,8 @@ export class Cancellation {
   isPendingDelivery = false;
   /** The cancellation prevented `continueAsNew`, so the run has no result of its own. */
   hasPreventedContinueAsNew = false;
-  isRequested = false;
+  /** The cancellations and timeouts that the code has been given, apart from repeats. */
+  requestCount = 0;
   /** Whether a later cancellation or timeout has an effect. It has none in a run that an older release cancelled. */
   isRepeatable = false;
   hasTimedOut = false;
@@ -34,6 +35,10 @@ export class Cancellation {
     this.#format = format;
   }
 
+  get isRequested(): boolean {
+    return this.requestCount > 0;
+  }
+
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
@@ -48,7 +53,7 @@ export class Cancellation {
   /** @param commands the number of commands issued so far */
   request(commands: number): void {
     this.#commandCountAtRequest = commands;
-    this.isRequested = true;
+    this.requestCount += 1;
     this.#controller.abort(workflowCancelledError());
     this.isPendingDelivery = true;
   }

@@ -12,6 +12,8 @@ import type { EarlierRun } from './earlier-run.js';
 /** What a stop covers. */
 export type StopExtent = CancellationScope | 'workflow';
 
+type CommandFilter = (command: Command) => boolean;
+
 export interface PointOfNoReturnHost extends Pick<CommandContext, 'doubtRule'> {
   readonly commands: readonly Command[];
   readonly open: readonly Command[];
@@ -43,21 +45,26 @@ export class PointOfNoReturn {
     return this.#irreversible.some((command) => covers(extent, command));
   }
 
-  /** Returns the open commands that may still pass. */
-  findUndecidedIn(extent: StopExtent): readonly Command[] {
+  /** Returns the open commands that may still pass. @param counts @default any step or child */
+  findUndecidedIn(extent: StopExtent, counts: CommandFilter = () => true): readonly Command[] {
     const { origin, resultsFromEarlierRun } = this.#host;
     const repeatsEarlierRules = resultsFromEarlierRun?.isActive === true && origin?.hasDoubtRules !== true;
     if (repeatsEarlierRules || this.isPassedIn(extent)) return [];
-    const undecided = this.#host.open.filter((command) => covers(extent, command) && mayPass(command));
+    const undecided = this.#host.open.filter((each) => counts(each) && covers(extent, each) && mayPass(each));
     return undecided.length > 0 && this.#host.doubtRule.adopt() ? undecided : [];
   }
 
-  /** Calls `act` at once, or as soon as it is known whether any of the extents passes the point of no return. */
-  whenDecided(extents: readonly StopExtent[], act: (isPassed: boolean) => void): void {
-    if (extents.some((extent) => this.isPassedIn(extent))) return act(true);
-    const [undecided] = extents.flatMap((extent) => this.findUndecidedIn(extent));
-    if (undecided === undefined) return act(false);
-    this.#waiting.push({ undecided, resume: () => this.whenDecided(extents, act) });
+  /**
+   * Calls `act` at once, or as soon as it is known whether any of the extents passes the point of no return.
+   * @param counts selects the commands to wait for
+   * @returns whether the call of `act` comes later
+   */
+  whenDecided(extents: readonly StopExtent[], act: (isPassed: boolean) => void, counts?: CommandFilter): boolean {
+    const isPassed = extents.some((extent) => this.isPassedIn(extent));
+    const [undecided] = isPassed ? [] : extents.flatMap((extent) => this.findUndecidedIn(extent, counts));
+    if (undecided === undefined) act(isPassed);
+    else this.#waiting.push({ undecided, resume: () => void this.whenDecided(extents, act, counts) });
+    return undecided !== undefined;
   }
 
   /** Call at the end of a turn, before the scopes and the run act. Returns what must happen next, in a turn of its own. */

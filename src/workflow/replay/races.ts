@@ -1,7 +1,8 @@
 // Implements `flow.race`: stops the waits and scopes that lose, and opens a wait again when the code returns to it.
 import { toError } from '../../core/base/errors.js';
 import type { PromiseScope } from '../../ports/nondeterminism-detector.js';
-import { lostRaceTooLateError } from '../define/workflow-errors.js';
+import { lostRaceTooLateError, workflowCancelledError } from '../define/workflow-errors.js';
+import type { Cancellation } from './cancellation.js';
 import { CancellationScope } from './cancellation-scope.js';
 import { Command } from './command.js';
 import { SleepCommand } from './commands/waits.js';
@@ -14,6 +15,7 @@ export interface RaceHost {
   /** Whether a wait of this run has lost a race. Until then, an await has nothing to reopen. */
   hasLostWaits: boolean;
   readonly settler: { readonly pointOfNoReturn: PointOfNoReturn };
+  readonly cancellation: Pick<Cancellation, 'requestCount' | 'isPendingDelivery'>;
   reopen(wait: Command): void;
   fail(error: Error, cause: Command | undefined): void;
 }
@@ -45,15 +47,19 @@ function* allPartsOf(promise: unknown): Generator {
 
 export function race(host: RaceHost, entries: Readonly<Record<string, PromiseLike<unknown>>>): Promise<unknown> {
   const undecided = Object.values(entries);
+  const scope = host.scopes.current;
   const create = (): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const decide = (winning: PromiseLike<unknown>, settle: () => void): void => {
         if (undecided.length === 0) return;
         const losingScopes = undecided.splice(0).flatMap((promise) => stopLoser(host, promise));
+        let findMissedStop: (() => Error | undefined) | undefined;
         // The code would take the work of a losing scope for undone, and might do it again.
-        host.settler.pointOfNoReturn.whenDecided(losingScopes, (isPassed) =>
-          isPassed ? reject(failForLostRace(host, winning)) : settle(),
-        );
+        const isWaiting = host.settler.pointOfNoReturn.whenDecided(losingScopes, (isPassed) => {
+          const error = isPassed ? failForLostRace(host, winning) : findMissedStop?.();
+          return error === undefined ? settle() : reject(error);
+        });
+        if (isWaiting) findMissedStop = watchStops(host, scope);
       };
       for (const [winner, promise] of Object.entries(entries)) {
         promise.then(
@@ -63,6 +69,22 @@ export function race(host: RaceHost, entries: Readonly<Record<string, PromiseLik
       }
     });
   return linkToParts(host, undecided, host.promises.race(undecided, create));
+}
+
+/**
+ * While a race waits for its losers, no operation that the code awaits can receive a stop.
+ * @returns a function that gives the error of a stop which has reached `scope` since this call
+ */
+function watchStops({ cancellation }: RaceHost, scope: CancellationScope | undefined): () => Error | undefined {
+  const seenCount = cancellation.requestCount - (cancellation.isPendingDelivery ? 1 : 0);
+  const unstopped: CancellationScope[] = [];
+  for (let each = scope; each?.reaches(scope) === true; each = each.parent) {
+    if (each.reason === undefined || each.undelivered !== undefined) unstopped.push(each);
+  }
+  return () => {
+    const isCancelled = cancellation.requestCount > seenCount && scope?.isWithinCleanup !== true;
+    return isCancelled ? workflowCancelledError() : unstopped.findLast(({ reason }) => reason !== undefined)?.reason;
+  };
 }
 
 /** A retry starts a timer that has won again, so that the scope can finish. */

@@ -13,8 +13,8 @@ import { MAX_OUTAGE_MS } from '../replay/step-retries.js';
 /** A waiting run checks less often the longer the outage lasts, because each check costs a write. */
 const CHECK_DELAY_RATIO = 1 / 10;
 const MAX_CHECK_DELAY_MS = minutes(5);
-/** The probes may be steps that fail for a reason of their own, so each step tries for itself this often. */
-const OWN_PROBE_INTERVAL_MS = hours(1);
+/** The probes may be steps that fail for a reason of their own, so each step also tries for itself, less and less often. */
+const OWN_PROBE = { minDelayMs: minutes(5), maxDelayMs: hours(1), growth: 3 } as const;
 /** The waiting runs have then recovered on other workers. */
 const FORGET_AFTER_MS = 3 * MAX_CHECK_DELAY_MS;
 /** In case the names of steps are generated. */
@@ -47,7 +47,7 @@ export class StepOutages {
     this.#noteStep(outage, workflow, command);
     const nowMs = this.#clock.now();
     const { failingSinceMs = nowMs } = command;
-    const ownProbeMs = Math.min(awaited.failedMs + OWN_PROBE_INTERVAL_MS, failingSinceMs + MAX_OUTAGE_MS);
+    const ownProbeMs = ownProbeMsOf(failingSinceMs, awaited.failedMs);
     if (nowMs >= outage.nextProbeMs) return void this.#scheduleProbe(outage, command, awaited.dependency);
     if (nowMs >= ownProbeMs) return undefined;
     const delayMs = Math.min(MAX_CHECK_DELAY_MS, (nowMs - outage.sinceMs) * CHECK_DELAY_RATIO);
@@ -105,6 +105,13 @@ export class StepOutages {
     outage.nextProbeMs = this.#clock.now() + delayMs;
     outage.probeCount += 1;
   }
+}
+
+/** @param failedMs when the step's latest attempt failed */
+function ownProbeMsOf(failingSinceMs: number, failedMs: number): number {
+  const { minDelayMs, maxDelayMs, growth } = OWN_PROBE;
+  const delayMs = Math.min(maxDelayMs, Math.max(minDelayMs, growth * (failedMs - failingSinceMs)));
+  return Math.min(failedMs + delayMs, failingSinceMs + MAX_OUTAGE_MS);
 }
 
 /** The items of a map share a name. */

@@ -2,6 +2,7 @@
 import { minutes, poison, seconds } from 'pulsework';
 import type { ExtendedFlow, StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
+import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
 
 interface Plan {
@@ -22,7 +23,7 @@ async function stopWhileShipping({ options, isInChild, timeoutMs }: Plan = {}) {
     await (isInChild ? flow.child(shipping, null) : ship(flow));
     await flow.step('invoice', shop.call('invoice'), { compensate: 'unnecessary' });
   };
-  const started = await startOrder(workflow('order', run, { timeoutMs }), shipping);
+  const started = await startOrder(workflow('order', run, { timeoutMs, idReuse: 'after-end' }), shipping);
   if (timeoutMs === undefined) await started.handle().cancel();
   await started.statusAfter(minutes(1));
   courier.resolve();
@@ -107,6 +108,52 @@ it.each([
   const outcomes = await fleet.run(Promise.allSettled(answers.map(give)));
 
   expect(outcomes.map(({ status }) => status).toSorted()).toEqual(['fulfilled', 'rejected']);
+});
+
+it('a forced retry is refused once another answer has ended the rollback', async () => {
+  const { fleet, handle, statusAfter } = await stopWhileShipping();
+  await fleet.workflows.markDone('order', 'A', 'ship');
+  await statusAfter();
+
+  await expect(handle().retry({ force: true })).rejects.toThrow('has no order to keep');
+});
+
+it('a forced retry is refused while a replacement waits for the run', async () => {
+  const { fleet, handle } = await stopWhileShipping();
+  await fleet.workflows.start('order', { id: 'A', input: null, ifRunning: 'replace' });
+
+  await expect(handle().retry({ force: true })).rejects.toThrow('has a start that waits for its end');
+});
+
+it("a child's order is kept through its cancelled parent, which would otherwise refund it", async () => {
+  const shop = new Shop();
+  shop.silent.add('ship');
+  const part = workflow('part', (flow) => shop.book(flow, 'charge').then(() => flow.step('ship', shop.call('ship'))));
+  const order = workflow('order', (flow) => flow.child(part, null, { id: 'P', ...shop.undo('part') }));
+  const { fleet, handle, statusAfter } = await startOrder(order, part);
+  await handle().cancel();
+  await statusAfter(minutes(1));
+  shop.silent.clear();
+
+  await expect(fleet.workflows.retry(part, 'P', { force: true })).rejects.toThrow('terminate the parent');
+  await handle().terminate({ children: true });
+  await statusAfter(minutes(1));
+  await fleet.run(handle().retry());
+
+  expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship']]);
+});
+
+it('the cleanup of a cancelled child needs no answer', async () => {
+  const shop = new Shop();
+  const rental = workflow('rental', (flow) =>
+    withCleanup(flow.signal('returned'), () => flow.step('release', shop.call('release'))),
+  );
+  const order = workflow('order', (flow) => shop.book(flow, 'charge').then(() => flow.child(rental, null)));
+  const { handle, statusAfter } = await startOrder(order, rental);
+
+  await handle().cancel();
+
+  expect([await statusAfter(), shop.effects]).toEqual(['cancelled', ['charge', 'release', 'undo charge']]);
 });
 
 it('a mail that succeeds beside a declined payment needs no answer', async () => {

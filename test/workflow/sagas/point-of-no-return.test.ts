@@ -1,6 +1,6 @@
 // A step with `compensate: 'impossible'` goes on until it has a result, and nothing is undone once it has succeeded.
 import { hours, minutes, poison, seconds } from 'pulsework';
-import { Workflow, type ExtendedFlow } from 'pulsework/workflow';
+import { Workflow, workflowContract, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../../stories/support/story.js';
@@ -19,7 +19,8 @@ async function startSaga(body: Body, silent: readonly string[] = [], options?: P
   for (const service of silent) shop.silent.add(service);
   const order = workflow('order', (flow) => shop.book(flow, 'charge').then(() => body(flow, shop)), options);
   const shipping = workflow('shipping', (flow) => shipAndWait(flow, shop));
-  return { shop, ...(await startOrder(order, shipping)) };
+  const payment = workflow('payment', (flow) => shop.book(flow, 'capture').then(() => flow.sleep('settle', hours(1))));
+  return { shop, ...(await startOrder(order, shipping, payment)) };
 }
 
 describe('past the point of no return', () => {
@@ -61,6 +62,30 @@ describe('past the point of no return', () => {
     await handle().retry();
 
     expect([await statusAfter(), shop.calls]).toEqual(['completed', ['charge', 'ship', 'insure']]);
+  });
+
+  it('a timeout does not cancel a child, which would undo its steps, and a retry keeps its work', async () => {
+    const { shop, handle, statusAfter, replay } = await startSaga(
+      (flow, each) => ship(flow, each).then(() => flow.child('payment', null, each.undo('payment'))),
+      [],
+      { timeoutMs: minutes(40) },
+    );
+    expect(await statusAfter(minutes(45))).toBe('failed');
+    await statusAfter(minutes(30));
+    await replay();
+
+    await handle().retry();
+
+    expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship', 'capture']]);
+  });
+
+  it('a replacement that waits for the run can be cancelled', async () => {
+    const { shop, fleet, statusAfter } = await startSaga(shipAndWait, [], { idReuse: 'after-end' });
+    const next = await fleet.workflows.start('order', { id: 'A', input: null, ifRunning: 'replace' });
+
+    await next.cancel();
+
+    expect([await statusAfter(hours(3)), shop.effects]).toEqual(['completed', ['charge', 'ship']]);
   });
 
   it('a later scope still undoes its own steps', async () => {
@@ -120,6 +145,53 @@ describe('a stop during the step', () => {
     shop.silent.clear();
 
     expect([await statusAfter(), shop.effects]).toEqual(['failed', ['charge', 'ship']]);
+  });
+
+  it('does not cancel a child beside the step', async () => {
+    const { shop, handle, statusAfter, replay } = await startSaga(
+      (flow, each) => flow.all([ship(flow, each), flow.child('payment', null)]),
+      ['ship'],
+    );
+    await handle().cancel();
+    await statusAfter(minutes(5));
+
+    shop.silent.clear();
+
+    expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship', 'capture']]);
+    await replay();
+  });
+
+  it('cancels that child once the step has had no effect', async () => {
+    const { shop, handle, statusAfter } = await startSaga(
+      (flow, each) => flow.all([ship(flow, each), flow.child('payment', null)]),
+      ['ship'],
+    );
+    await handle().cancel();
+    await statusAfter(minutes(5));
+    shop.declining.add('ship');
+
+    expect(await statusAfter(minutes(10))).toBe('cancelled');
+    expect(shop.effects.slice(-2)).toEqual(['undo capture', 'undo charge']);
+  });
+
+  it('is seen by the attempt that follows a crash', async () => {
+    const { shop, fleet, statusAfter } = await startSaga((flow, each) =>
+      flow.step(
+        'ship',
+        (step) => {
+          if (step.attempt === 1) return new Promise<never>(() => undefined);
+          return step.isRollbackPending ? poison('not shipped') : each.call('ship')(step);
+        },
+        IMPOSSIBLE,
+      ),
+    );
+    const client = await fleet.connectClient([workflowContract({ name: 'order', version: 1, input: z.unknown() })]);
+    fleet.worker(1).crash();
+
+    await fleet.run(client.cancel('order', 'A'));
+    await fleet.worker(1).restart();
+
+    expect([await statusAfter(), shop.effects]).toEqual(['cancelled', ['charge', 'undo charge']]);
   });
 
   it('refunds the order if the step sees the rollback, and finds no earlier attempt', async () => {
@@ -188,6 +260,37 @@ describe('a scope that has shipped fails the run, so that no fallback ships agai
     const { shop, statusAfter, replay } = await startSaga(body);
 
     expect([await statusAfter(), shop.effects]).toEqual(['failed', ['charge', 'ship']]);
+    await replay();
+  });
+});
+
+describe('a race that waits for the child of its loser', () => {
+  async function startRace(timeouts: { readonly run?: number; readonly scope?: number }) {
+    const shop = new Shop();
+    const slow = workflow('slow', (flow) => flow.signal('never').catch(() => flow.sleep('clean up', minutes(10))));
+    const raceAndShip = async (flow: ExtendedFlow) => {
+      const express = flow.scope('express', () => flow.child(slow, null));
+      await flow.race({ express, late: flow.sleep('patience', seconds(1)) });
+      await flow.sleep('cooling-off', hours(1));
+      await ship(flow, shop);
+    };
+    const run = async (flow: ExtendedFlow) => {
+      await shop.book(flow, 'charge');
+      await flow.scope('fulfil', () => raceAndShip(flow), { timeoutMs: timeouts.scope });
+    };
+    return { shop, ...(await startOrder(workflow('order', run, { timeoutMs: timeouts.run }), slow)) };
+  }
+
+  it.each([
+    { stop: 'cancellation', timeouts: {}, end: 'cancelled' },
+    { stop: "workflow's timeout", timeouts: { run: minutes(1) }, end: 'cancelled' },
+    { stop: "scope's deadline", timeouts: { scope: minutes(1) }, end: 'failed' },
+  ])('passes on a $stop', async ({ stop, timeouts, end }) => {
+    const { shop, handle, statusAfter, replay } = await startRace(timeouts);
+
+    if (stop === 'cancellation') await handle().cancel();
+
+    expect([await statusAfter(), shop.effects]).toEqual([end, ['charge', 'undo charge']]);
     await replay();
   });
 });

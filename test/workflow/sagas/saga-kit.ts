@@ -1,5 +1,5 @@
 // Runs one order against providers that recognise a repeated idempotency key, and may lose their answers.
-import { hours, seconds } from 'pulsework';
+import { hours, poison, seconds } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
 import {
   defineWorkflow,
@@ -17,6 +17,8 @@ type KeyedStep = Pick<ExtendedStep, 'idempotencyKey'>;
 export class Shop {
   /** The services that do their work, but lose their answers. */
   readonly silent = new Set<string>();
+  /** The services that answer that they have done nothing. */
+  readonly declining = new Set<string>();
   /** The service of each call. */
   readonly calls: string[] = [];
   readonly #serviceByKey = new Map<string, string>();
@@ -36,6 +38,7 @@ export class Shop {
   call(service: string): (step: KeyedStep) => string {
     return ({ idempotencyKey }) => {
       this.calls.push(service);
+      if (this.declining.has(service)) return poison('declined') as never;
       this.#serviceByKey.set(idempotencyKey, service);
       if (this.silent.has(service)) throw new Error('connection reset');
       return service;
@@ -55,7 +58,7 @@ export class Shop {
 export function workflow(
   name: string,
   run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>,
-  options: Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'limits' | 'onStepExhausted' | 'outage'> = {},
+  options: Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'limits' | 'onStepExhausted' | 'outage' | 'idReuse'> = {},
 ) {
   return defineWorkflow({ name, version: 1, input: z.unknown(), run, ...options });
 }

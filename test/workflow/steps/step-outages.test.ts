@@ -49,13 +49,30 @@ it('the runs that wait for one dependency share their probes and their log line'
 
   await statusesAfter(minutes(30));
 
-  // Each run calls once, and the worker then probes about once a minute.
-  expect(bank.callTimes.length).toBeLessThan(30 + 45);
+  // Each run calls at once and after 5 and 20 minutes, and the worker probes about once a minute.
+  expect(bank.callTimes.length).toBeLessThan(3 * 30 + 45);
   expect(fleet.logs.map(({ message }) => message).filter((message) => !message.includes('stalled'))).toEqual([
     'workflow steps wait for a dependency, and use no attempts',
   ]);
   bank.error = undefined;
   expect(await statusesAfter(minutes(7))).toEqual(['completed']);
+});
+
+it('a run with one failure does not wait long behind runs that keep failing', async () => {
+  const charge = (id: string, attempt: number) => {
+    if (id !== 'healthy' || attempt === 1) throw new BankDown();
+  };
+  const order = workflow('order', (flow) => flow.step('charge', ({ attempt }) => charge(flow.id, attempt)), {
+    outage: [{ dependency: 'bank', errors: [BankDown] }],
+  });
+  const fleet = await startFleet(running(order), { workers: 1 });
+  for (const id of ids('broken', 30)) await fleet.workflows.start(order, { id, input: null });
+  await fleet.advanceBy(minutes(10));
+
+  await fleet.workflows.start(order, { id: 'healthy', input: null });
+  await fleet.advanceBy(minutes(8));
+
+  expect((await fleet.workflows.describe(order, 'healthy'))?.status).toBe('completed');
 });
 
 it('after 12 hours, the step uses its attempts and is held', async () => {
