@@ -33,8 +33,9 @@ export class PointOfNoReturn {
     this.#host = host;
   }
 
-  /** Call when the replay of a retry or fork begins. */
+  /** Call when the replay begins. */
   expect(journal: readonly JournalEntry[]): void {
+    if (this.#host.origin === undefined) return;
     this.#wasPassedByEarlierRun = journal.some(
       (entry) => entry.kind === 'command' && entry.hasIrreversibleWork === true,
     );

@@ -1,6 +1,6 @@
 // Reads which steps and children of a run a compensation or an operator has undone.
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
-import { readCommandHistories, undoneBy } from './earlier-effects.js';
+import type { JournalEntry, RollbackQuestion } from '../../core/records/workflow-journal.js';
+import { readCommandHistories, undoneBy, type CommandHistory } from './earlier-effects.js';
 import { inferUndoneSteps } from './released-turns.js';
 import type { RunTurns } from './run-turns.js';
 
@@ -25,22 +25,33 @@ export function readUndoneWork(journal: readonly JournalEntry[], { inherited, pl
   const settledByHand = new Set<number>();
   const partlyUndone = new Set<number>();
   const indexes = new Map(journal.map((entry, index) => [entry, index]));
+  for (const { about, effect, answer } of findAnswersAboutEffects(histories)) {
+    const subject = histories[about];
+    if (subject?.lastEntry.kind !== 'completed') settledByHand.add(about);
+    else if (subject.command.child === undefined) undone.set(about, indexes.get(answer) ?? Infinity);
+    else if (mayCoverFinishedStep(effect)) partlyUndone.add(about);
+  }
   for (const { command, lastEntry, lastAttempt } of histories) {
     const isFinished = lastEntry.kind === 'completed';
-    const isByHand = isFinished && (lastEntry.isDoneByHand ?? lastEntry.isFailedByHand) === true;
-    const endIndex = isFinished ? (indexes.get(lastEntry) ?? Infinity) : Infinity;
-    if (isByHand && command.question?.kind === 'unknown-effect') {
-      const { about, effect } = command.question;
-      const subject = histories[about];
-      if (subject?.lastEntry.kind !== 'completed') settledByHand.add(about);
-      else if (subject.command.child === undefined) undone.set(about, endIndex);
-      else if (effect?.hasFinished === true || effect?.otherCount !== undefined) partlyUndone.add(about);
-    }
     const at = undoneBy(command, lastEntry);
     if (at === undefined || (!isFinished && lastAttempt === undefined)) continue;
-    undone.set(at, endIndex);
+    undone.set(at, isFinished ? (indexes.get(lastEntry) ?? Infinity) : Infinity);
     // The new run looks for the commit of a transactional compensation.
     if (!isFinished && lastAttempt?.recordedUntilMs === undefined) halfUndone.add(at);
   }
   return { undone, halfUndone, settledByHand, partlyUndone };
+}
+
+/** Returns the questions about unknown effects that an operator has answered. */
+function findAnswersAboutEffects(
+  histories: readonly CommandHistory[],
+): readonly (RollbackQuestion & { readonly answer: JournalEntry })[] {
+  return histories.flatMap(({ command: { question }, lastEntry: answer }) => {
+    const isByHand = answer.kind === 'completed' && (answer.isDoneByHand ?? answer.isFailedByHand) === true;
+    return isByHand && question?.kind === 'unknown-effect' ? { ...question, answer } : [];
+  });
+}
+
+function mayCoverFinishedStep(effect: RollbackQuestion['effect']): boolean {
+  return effect?.hasFinished === true || effect?.otherCount !== undefined;
 }

@@ -48,8 +48,9 @@ export class StepOutages {
     const nowMs = this.#clock.now();
     const { failingSinceMs = nowMs } = command;
     const ownProbeMs = ownProbeMsOf(failingSinceMs, awaited.failedMs);
-    if (nowMs >= outage.nextProbeMs) return void this.#scheduleProbe(outage, command, awaited.dependency);
-    if (nowMs >= ownProbeMs) return undefined;
+    const isSharedProbe = nowMs >= outage.nextProbeMs;
+    if (isSharedProbe) this.#scheduleProbe(outage, command, awaited.dependency);
+    if (isSharedProbe || nowMs >= ownProbeMs) return undefined;
     const delayMs = Math.min(MAX_CHECK_DELAY_MS, (nowMs - outage.sinceMs) * CHECK_DELAY_RATIO);
     // The spread keeps the runs from reaching a recovered dependency together.
     const spreadMs = Math.max(delayMs, outage.nextProbeMs - nowMs) * command.spreadOf(command.attempts);

@@ -112,10 +112,8 @@ class Performance {
     const isWanted = count < MAX_RETRIES && (this.#hasShipped(id) || this.#random() < 0.5);
     const isRetried = isWanted && (await this.#goForward(name, id, false));
     this.#retriesByOrder.set(id, isRetried ? count + 1 : MAX_RETRIES);
-    if (isWanted)
-      this.#events.push(
-        `${isRetried ? '' : 'refused '}retry of ${this.#hasShipped(id) ? 'a shipped' : 'an unshipped'} order`,
-      );
+    const order = this.#hasShipped(id) ? 'a shipped order' : 'an unshipped order';
+    if (isWanted) this.#events.push(`${isRetried ? '' : 'refused '}retry of ${order}`);
     return isRetried;
   }
 
@@ -124,24 +122,25 @@ class Performance {
     return this.#isAccepted(this.#client.retry(name, id, { force, keepFinished: true }));
   }
 
-  /** The operator looks only at what the question names. */
   async #answer(record: WorkflowRecord): Promise<void> {
+    const [question] = stuckStepsOf(await this.#client.history(record.name, record.id));
+    if (question !== undefined) this.#events.push(`${await this.#giveAnswer(record, question)} for ${question.kind}`);
+  }
+
+  /** The operator looks only at what the question names. @returns the answer */
+  async #giveAnswer(record: WorkflowRecord, question: StuckStep): Promise<string> {
     const { name, id } = record;
-    const [question] = stuckStepsOf(await this.#client.history(name, id));
-    if (question === undefined) return;
     const { kind, stepNumber, forwardRetry } = question;
     const hasEffect = this.#shop.ledger.effects.has(question.idempotencyKey ?? '');
-    const note = (answer: string) => void this.#events.push(`${answer} for ${kind}`);
     if (kind === 'failed-compensation' || (kind === 'held-step' && (hasEffect || this.#random() < 0.5))) {
       await this.#fleet.run(this.#client.retry(name, id));
-      return note('retry');
+      return 'retry';
     }
     const keepsOrder = forwardRetry !== undefined && record.parent === undefined && this.#random() < 0.4;
-    if (keepsOrder && (await this.#goForward(name, id, forwardRetry === 'forced')))
-      return note(`${forwardRetry} retry`);
+    if (keepsOrder && (await this.#goForward(name, id, forwardRetry === 'forced'))) return `${forwardRetry} retry`;
     const hasUndone = kind !== 'held-step' && (await this.#undoByHand(record, question));
     await this.#fleet.run(this.#client[hasUndone ? 'markDone' : 'markFailed'](name, id, stepNumber));
-    return note(hasUndone ? 'mark-done' : 'mark-failed');
+    return hasUndone ? 'mark-done' : 'mark-failed';
   }
 
   /** @returns false if there was nothing to undo */

@@ -52,8 +52,9 @@ export class Operator {
         return send('mark-done');
       }
       case 'unknown-effect': {
-        if (question.forwardRetry === 'plain' && this.#random() < 0.5 && (await isAccepted(send('retry'))))
+        if (question.forwardRetry === 'plain' && this.#random() < 0.5 && (await isAccepted(send('retry')))) {
           return 'retry';
+        }
         const parcel = this.#ledger.parcels.get(key);
         if (parcel === undefined) return send('mark-failed');
         parcel.state = 'recalled';

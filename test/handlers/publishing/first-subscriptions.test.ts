@@ -24,7 +24,9 @@ async function startApi() {
   ];
   const logger = consoleLogger({ level: 'silent' });
   const { runtime } = await startApplication({ handlers, only: [], outbox, logger }, transport);
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const backlogs = (name: string) =>
     Object.fromEntries([...broker.stats(name).subscriptions].map(([each, { backlog }]) => [each, backlog]));
   return { broker, transport, outbox, runtime, backlogs };

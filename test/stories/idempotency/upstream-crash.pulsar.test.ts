@@ -68,7 +68,9 @@ test.for(WAYS)('the ledger is exact after a worker that publishes by %s is kille
     ],
     logger: consoleLogger({ level: 'silent' }),
   });
-  onTestFinished(async () => void (await ledger.close()));
+  onTestFinished(async () => {
+    await ledger.close();
+  });
   await Promise.all(ORDERS.map((order) => ledger.publisher(orders).publish(order)));
 
   const settings = { way, serviceUrl, databaseUrl, schema, prefix };

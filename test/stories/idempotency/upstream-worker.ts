@@ -5,7 +5,7 @@ import { days, defineHandler, effects, seconds, success, topic, type Plugin } fr
 import { startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsework/postgres';
 import { wire } from 'pulsework/wire';
-import { defineWorkflow, startOn, type Flow } from 'pulsework/workflow';
+import { defineWorkflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { z } from 'zod';
 
 export interface UpstreamSettings {
@@ -24,7 +24,7 @@ const orders = topic<string>('orders');
 const debits = topic<{ readonly order: string }>('debits');
 const PRICING = { name: 'price', source: orders, subscription: 'pricing' };
 
-function workflowThat(run: (flow: Flow, order: string) => Promise<unknown>): PulseworkConfig {
+function workflowThat(run: (flow: ExtendedFlow, order: string) => Promise<unknown>): PulseworkConfig {
   const triggers = [startOn(orders, { id: ({ payload }) => payload })];
   const definitions = [defineWorkflow({ name: 'price', version: 1, input: z.string(), triggers, run })];
   return {

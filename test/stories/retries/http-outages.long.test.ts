@@ -5,7 +5,6 @@ import { Handler, Subscribe } from 'pulsework/decorators';
 import { testRuntime } from 'pulsework/testing';
 import type { defineWorkflow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { z } from 'zod';
 import { HttpService, refusedFetch, stoppedService } from '../../support/servers/http-service.js';
 import { THREE_ORDERS, startOrderWorker } from '../support/real-outages.js';
 import { loadRecipe } from '../support/runbook-commands.js';

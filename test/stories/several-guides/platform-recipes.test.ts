@@ -13,7 +13,6 @@ import { memoryOutbox } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { loadRecipe } from '../support/runbook-commands.js';
 import { ORDERS, billing, collectInto, orders, placeOrders, startOrders } from '../support/shop.js';
 import { running, startFleet } from '../support/story.js';
 

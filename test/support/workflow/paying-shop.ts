@@ -7,7 +7,7 @@ interface Options {
   readonly seconds?: number;
   /** The number of the call that is declined, counted across runs. */
   readonly failsOn?: number;
-  readonly onCancel?: 'finish';
+  readonly onCancel?: 'finish' | 'stop';
 }
 
 type Steps = Pick<ExtendedFlow, 'step'>;

@@ -43,7 +43,7 @@ async function openShop(before: Compensate, after: Compensate) {
     client,
     statusAfter,
     start: (waitMs: number) => statusAfter(waitMs, client.start('order', { id: 'A', input: null })),
-    async deploy(release: 'last' | 'current') {
+    deploy: async (release: 'last' | 'current') => {
       await worker?.stop();
       worker = await addWorker(release === 'last' ? old : current);
     },
