@@ -131,6 +131,54 @@ it("a step's listener can use fetch when the workflow is cancelled", async () =>
   expect(await Promise.all(requests)).toEqual(['stop']);
 });
 
+it.each(['cancellation', 'signal'])(
+  "a step's abort listener can use fetch after an await, upon a %s",
+  async (cause) => {
+    const answers: string[] = [];
+    const tellProvider = async (): Promise<void> => {
+      const token = await Promise.resolve('cached');
+      const answer = await fetch(`data:,stop ${token}`);
+      answers.push(await answer.text());
+    };
+    const upload = job((flow) => {
+      const controller = new AbortController();
+      flow.onSignal('stop', () => controller.abort());
+      return flow.step('upload', () => {
+        const stopped = AbortSignal.any([flow.cancelled, controller.signal]);
+        if (stopped.aborted) return 'stopped';
+        stopped.addEventListener('abort', () => void tellProvider());
+        return once(stopped, 'abort').then(() => 'stopped');
+      });
+    });
+    await using test = await testWorkflow(upload);
+    await test.start(upload, START);
+
+    await (cause === 'signal' ? test.signal(upload, '1', 'stop', null) : test.cancel(upload, '1'));
+
+    await expect.poll(() => answers).toEqual(['stop cached']);
+  },
+);
+
+it('code that follows an abort, and a listener that has awaited flow, still see the time of the workflow', async () => {
+  const timed = job(async (flow) => {
+    const controller = new AbortController();
+    const afterSleep = Promise.withResolvers<number>();
+    const readLater = async (): Promise<void> => {
+      await flow.sleep('rest', minutes(1));
+      afterSleep.resolve(Date.now());
+    };
+    controller.signal.addEventListener('abort', () => void readLater());
+    const afterAbort = once(controller.signal, 'abort').then(() => Date.now());
+    const startMs = flow.now();
+    controller.abort();
+    return [Date.now(), await afterAbort, await afterSleep.promise].map((ms) => ms - startMs);
+  });
+  await using test = await testWorkflow(timed);
+  await test.start(timed, START);
+
+  expect(await test.result(timed, '1')).toEqual([0, 0, minutes(1)]);
+});
+
 it('the determinism guard allows Date.now() and Math.random() in steps, compensations and queries', async () => {
   const free = job(async (flow) => {
     flow.query('now', () => Date.now());
