@@ -28,6 +28,19 @@ const TEMPORAL_CLASSES = [
   'Duration',
 ] as const;
 
+const DURATION_UNITS = [
+  'years',
+  'months',
+  'weeks',
+  'days',
+  'hours',
+  'minutes',
+  'seconds',
+  'milliseconds',
+  'microseconds',
+  'nanoseconds',
+] as const;
+
 const CLASS_BY_TAG: ReadonlyMap<unknown, (typeof TEMPORAL_CLASSES)[number]> = new Map(
   TEMPORAL_CLASSES.map((name) => [`Temporal.${name}`, name]),
 );
@@ -41,12 +54,19 @@ export function isTemporalTag(tag: unknown): tag is string {
   return CLASS_BY_TAG.has(tag);
 }
 
-/** Reverses `toJSON()`. Call it only if `hasTemporal()`. @throws if the text is not of that class */
-export function parseTemporal(tag: string, text: string): unknown {
+/** Returns the text of a value, or the fields of a `Duration`, whose text would turn 1,500 ms into 1 s and 500 ms. */
+export function serializeTemporal(value: { toJSON(): unknown }): unknown {
+  if (tagOf(value) !== 'Temporal.Duration') return value.toJSON();
+  return Object.fromEntries(DURATION_UNITS.map((unit) => [unit, (value as Temporal.Duration)[unit]]));
+}
+
+/** Reverses `serializeTemporal` and `toJSON()`. Call it only if `hasTemporal()`. @throws if it is not of that class */
+export function parseTemporal(tag: string, serialized: string | object): unknown {
   const name = CLASS_BY_TAG.get(tag);
   if (name === undefined) throw new TypeError(`${tag} is not a class of Temporal`);
   // The rules of a time zone can change after a value was stored. Its exact time must not.
-  return name === 'ZonedDateTime' ? Temporal.ZonedDateTime.from(text, { offset: 'use' }) : Temporal[name].from(text);
+  if (name === 'ZonedDateTime') return Temporal.ZonedDateTime.from(serialized as string, { offset: 'use' });
+  return Temporal[name].from(serialized as never);
 }
 
 export function isExactTime(value: unknown): value is ExactTime {

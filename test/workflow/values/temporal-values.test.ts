@@ -47,6 +47,18 @@ it('each class arrives as what it was in an input, a step result, a signal and a
   expect(result.map(describeAll)).toEqual([VALUES, VALUES, VALUES].map(describeAll));
 });
 
+it('a Duration keeps its fields, although its text carries milliseconds over into seconds', async () => {
+  const elapsed = ZERO.until(ONE_O_CLOCK, { largestUnit: 'milliseconds' });
+  const measure = job(async (flow) => {
+    const { seconds, milliseconds } = await flow.step('measure', () => elapsed);
+    return { seconds, milliseconds };
+  });
+  await using test = await testWorkflow(measure);
+  await test.start(measure, START);
+
+  expect(await test.result(measure, 'A')).toEqual({ seconds: 0, milliseconds: hours(1) });
+});
+
 it('an Instant that a schema fills in keeps its first value', async () => {
   let count = 0;
   const input = z.object({ at: z.instanceof(Temporal.Instant).default(() => ZERO.add({ seconds: ++count })) });
