@@ -32,6 +32,7 @@ const USE_RANDOM = 'flow.random(), or a step if the value must be secret';
 
 const TIMERS = ['setTimeout', 'setInterval', 'setImmediate'];
 const KEY_GENERATORS = ['generateKey', 'generateKeyPair', 'generatePrime'].flatMap((name) => [name, `${name}Sync`]);
+const KEY_EXCHANGES = [nodeCrypto.ECDH, nodeCrypto.DiffieHellman, nodeCrypto.DiffieHellmanGroup];
 
 /** Call it for each installation, because fake timers replace some of the owners. */
 export function listGuardedGlobals(): readonly GuardedGlobal[] {
@@ -51,6 +52,7 @@ export function listGuardedGlobals(): readonly GuardedGlobal[] {
     ...guard(nodeCrypto, 'crypto.', ['randomBytes', 'randomFill', 'randomFillSync'], USE_UUID, ALL_CALLS),
     ...guard(nodeCrypto, 'crypto.', ['randomInt'], USE_RANDOM, ALL_CALLS),
     ...guard(nodeCrypto, 'crypto.', KEY_GENERATORS, 'a step', ALL_CALLS),
+    ...KEY_EXCHANGES.flatMap(({ prototype }) => guard(prototype, '', ['generateKeys'], 'a step', ALL_CALLS)),
     ...guard(crypto.subtle, 'crypto.subtle.', ['generateKey'], 'a step', ALL_CALLS),
 
     ...[globalThis, timers, timerPromises].flatMap((owner) => guard(owner, '', TIMERS, 'flow.sleep()', OWN_CALLS)),

@@ -84,6 +84,8 @@ const CALLS: readonly [string, () => unknown, string][] = [
   ['crypto.randomFillSync()', () => nodeCrypto.randomFillSync(new Uint8Array(4)), USE_UUID],
   ['crypto.randomInt()', () => nodeCrypto.randomInt(4), 'flow.random(), or a step if the value must be secret'],
   ['crypto.generateKeySync()', () => nodeCrypto.generateKeySync('hmac', { length: 64 }), 'a step'],
+  ['generateKeys()', () => nodeCrypto.createECDH('prime256v1').generateKeys(), 'a step'],
+  ['generateKeys()', () => nodeCrypto.getDiffieHellman('modp14').generateKeys(), 'a step'],
   ['setTimeout()', () => clearTimeout(setTimeout(() => undefined, 1)), 'flow.sleep()'],
   ['setTimeout()', () => clearTimeout(timers.setTimeout(() => undefined, 1)), 'flow.sleep()'],
   ['setTimeout()', () => void timerPromises.setTimeout(1), 'flow.sleep()'],
