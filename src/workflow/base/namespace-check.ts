@@ -6,7 +6,7 @@ import type { WorkflowRecords } from '../records/workflow-records.js';
 
 /**
  * - `worker`: claims the types that are evidently its own, and warns about the other unclaimed ones.
- * - `client`: claims them too, because it may store a type's first run. Its database role may be read-only.
+ * - `client`: claims them too, because it may store a type's first run.
  * - `tool`: claims nothing, because an operator may have chosen any namespace.
  */
 export type StoreUser = 'worker' | 'client' | 'tool';
@@ -50,10 +50,7 @@ export async function checkNamespaces(workflows: readonly string[], check: Names
   if (user === 'tool') return;
   const claims = stored
     .filter(({ owners }) => owners.length === 0)
-    .map(async (type) => {
-      const claiming = records.namespacesOf(type.name).claimOnEvidence(type.own);
-      return { ...type, owners: await (user === 'client' ? claiming.catch(() => []) : claiming) };
-    });
+    .map(async (type) => ({ ...type, owners: await records.namespacesOf(type.name).claimOnEvidence(type.own) }));
   const claimed = await Promise.all(claims);
   rejectForeignTypes(claimed);
   const unclaimed = claimed.filter(({ owners }) => owners.length === 0).map(({ name }) => name);

@@ -32,7 +32,8 @@ export class TypeNamespaces {
    * @returns the namespaces afterwards, which are another process's if it was faster
    */
   async claimOnEvidence(namespace: string): Promise<readonly string[]> {
-    if (await this.#isAllWorkFrom(namespace)) await this.#list.create([namespace]);
+    // A role may be read-only. After a failed write the type stays unclaimed, which the caller reports.
+    if (await this.#isAllWorkFrom(namespace)) await this.#list.create([namespace]).catch(() => undefined);
     return this.read();
   }
 

@@ -146,9 +146,9 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
         runtimes.push(runtime);
         if (deploy < DEPLOYS) await service.work(deploy, workflows, database);
       }
-      // A seed secret and the list of the live workers' limits have no encoded value, so they are not written again.
+      // A seed secret, a namespace and the live workers' limits have no encoded value, so they are not written again.
       const isCurrent = ({ name, status, runStartedMs }: Awaited<ReturnType<typeof records>>[number]): boolean =>
-        status !== 'running' || runStartedMs >= startedMs || /^pulsework\/(seeds|presence)\//.test(name);
+        status !== 'running' || runStartedMs >= startedMs || /^pulsework\/(seeds|presence|namespaces)\//.test(name);
       await eventually(async () => (await records()).every(isCurrent)).toBe(true);
       for (const { name } of services) {
         const kept = Array.from({ length: Math.min(deploy + 1, DEPLOYS) }, (_, n) => n).filter(

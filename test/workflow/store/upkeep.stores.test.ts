@@ -53,10 +53,13 @@ async function openStore(fleet: VirtualFleet): Promise<WorkflowStore> {
   return store;
 }
 
+/** Leaves out the namespaces, which a store in memory does not record. */
+async function recordsIn(store: WorkflowStore) {
+  return (await store.list({ limit: 5_000 })).filter(({ name }) => !name.startsWith('pulsework/namespaces/'));
+}
+
 async function namesIn(store: WorkflowStore): Promise<string[]> {
-  const names = (await store.list({ limit: 5_000 })).map(({ name }) => name);
-  // A store in memory records no namespace.
-  return names.filter((name) => !name.startsWith('pulsework/namespaces/')).sort();
+  return (await recordsIn(store)).map(({ name }) => name).sort();
 }
 
 inVirtualTime('a worker purges all expired workflows of its own types at once, and no others', async (fleet) => {
@@ -159,7 +162,7 @@ inVirtualTime('a worker deletes a query that no worker has answered for a day', 
   await fleet.worker([payment]);
   await fleet.advanceBy(100);
 
-  expect(await store.list({ limit: 9 })).toMatchObject([{ id: 'new' }]);
+  expect(await recordsIn(store)).toMatchObject([{ id: 'new' }]);
 });
 
 inVirtualTime('records whose key is lost are listed, reported by doctor and deleted', async (fleet) => {
