@@ -46,6 +46,26 @@ it('a rounded field can be replaced', () => {
   expect(order).toEqual({ id: 'A-1' });
 });
 
+it('a rounded field is hidden in an object that a custom codec has put in two places', () => {
+  const text = '{"shipping":{"id":9007199254740993}}';
+  const { shipping } = JSON.parse(text) as { shipping: { id: number } };
+  const order = { shipping, billing: shipping };
+
+  hideRoundedIntegers(order, Buffer.from(text));
+
+  expect(() => order.billing.id).toThrow('is an integer above');
+});
+
+it('a rounded field is hidden in a value whose parts a custom codec has linked to their parent', () => {
+  const text = '{"id":9007199254740993,"line":{}}';
+  const order = JSON.parse(text) as { id: number; line: { order?: unknown } };
+  order.line.order = order;
+
+  hideRoundedIntegers(order, Buffer.from(text));
+
+  expect(() => order.id).toThrow('payload.id is an integer above');
+});
+
 it('revealing copies a payload with its rounded integers, and lists them', () => {
   const found = new Set<number>();
 
