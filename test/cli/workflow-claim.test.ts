@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { Runtime, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication, type PulseworkConfig } from 'pulsework/operations';
@@ -137,6 +138,17 @@ describe('a workflow type from a release without claims', () => {
       stdout: 'order belongs to shop/live (before: unclaimed).\n',
     });
     await expect(runWorker(configOf(STAGING))).rejects.toMatchObject(REFUSAL);
+  });
+
+  it('stays unclaimed if a run is damaged, and its workers and clients start', async () => {
+    await runWorker(configOf(LIVE), ({ workflows }) => workflows!.start(order, { id: 'A-1', input: 'A-1' }));
+    await forgetClaim();
+    const database = new DatabaseSync(path);
+    database.exec(`UPDATE pulsework_workflow SET state = '{' WHERE name = 'order'`);
+    database.close();
+
+    expect(await runWorker(configOf(LIVE))).toContain(WARNING);
+    await expect(connectClient(LIVE)).resolves.toBeDefined();
   });
 
   it('goes to the namespace whose messages started all its runs, although staging upgrades first', async () => {

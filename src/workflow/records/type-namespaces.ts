@@ -1,6 +1,7 @@
 // The namespaces that a workflow type belongs to. Workers find their runs in the store by name, so two environments that
 // share a database would otherwise run each other's workflows.
 import { sleep } from '../../core/base/waits.js';
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import type { Clock } from '../../ports/clock.js';
 import { TRIGGER_TOPIC_SEARCH_ATTRIBUTE } from '../define/triggers.js';
 import { recordNameOf } from './record-kinds.js';
@@ -32,8 +33,10 @@ export class TypeNamespaces {
    * @returns the namespaces afterwards, which are another process's if it was faster
    */
   async claimOnEvidence(namespace: string): Promise<readonly string[]> {
+    // A damaged run does not show where it came from.
+    const isOwn = await this.#isAllWorkFrom(namespace).catch(ignoreDamagedOrUnreadable);
     // A role may be read-only. After a failed write the type stays unclaimed, which the caller reports.
-    if (await this.#isAllWorkFrom(namespace)) await this.#list.create([namespace]).catch(() => undefined);
+    if (isOwn === true) await this.#list.create([namespace]).catch(() => undefined);
     return this.read();
   }
 
