@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Runtime, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
-import { startApplication, type PulseworkConfig } from 'pulsework/operations';
+import { rehearse, startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { WorkflowClient, defineWorkflow, startOn } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -161,6 +161,33 @@ describe('a workflow type from a release without claims', () => {
     expect(await runWorker(configOf(STAGING))).toContain(WARNING);
     expect(await runWorker(configOf(LIVE))).not.toContain(WARNING);
     await expect(runWorker(configOf(STAGING))).rejects.toMatchObject(REFUSAL);
+  });
+});
+
+describe('a rehearsal', () => {
+  async function rehearsalIn(environment: Environment, accept: readonly string[] = []) {
+    const transport = embedded();
+    onTestFinished(() => transport.close());
+    return rehearse(configOf(environment), transport, { accept });
+  }
+
+  beforeEach(async () => {
+    await runWorker(configOf(LIVE));
+  });
+
+  it.each([
+    { name: 'has another namespace', environment: STAGING },
+    { name: 'renames its topics', environment: { ...LIVE, topics: (name: string) => `${name}-staging` } },
+  ])('fails a release that $name, because its workers would not start', async ({ environment }) => {
+    const { ok, findings } = await rehearsalIn(environment);
+
+    expect(ok).toBe(false);
+    expect(findings[0]).toMatchObject({ message: REFUSAL.message, fix: expect.stringContaining('workflows claim') });
+  });
+
+  it('passes a release of the recorded namespace, and a move that is accepted', async () => {
+    expect(await rehearsalIn(LIVE)).toMatchObject({ ok: true });
+    expect(await rehearsalIn(STAGING, ['namespace:shop/live'])).toMatchObject({ ok: true });
   });
 });
 

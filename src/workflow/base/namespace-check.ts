@@ -21,12 +21,13 @@ export interface NamespaceCheck {
 const UNCLAIMED_WARNING =
   'the store does not say which namespace these workflow types belong to, so another environment that shares it can run them; run "pulsework workflows claim" in the environment that owns them';
 
+export const FOREIGN_TYPE_REMEDY: string =
+  'give each environment its own database or "schema"; to move a type here or share it on purpose, use "pulsework workflows claim"';
+
 /** Unlike an outage of the store, this does not end by itself. */
 export class ForeignWorkflowsError extends PulseworkError {
   constructor(problems: readonly string[]) {
-    const remedy =
-      'give each environment its own database or "schema"; to move a type here or share it on purpose, use "pulsework workflows claim"';
-    super('START_FAILED', `${problems.join('; ')}; ${remedy}`);
+    super('START_FAILED', `${problems.join('; ')}; ${FOREIGN_TYPE_REMEDY}`);
   }
 }
 
@@ -40,11 +41,8 @@ export function namespaceOfType(workflow: string, fullName: (topic: string) => s
 
 /** @throws PulseworkError START_FAILED if a type belongs to another namespace, or the store's error */
 export async function checkNamespaces(workflows: readonly string[], check: NamespaceCheck): Promise<void> {
-  const { records, user, fullName, logger } = check;
-  const types = workflows.map((name) => ({ name, own: namespaceOfType(name, fullName) }));
-  const stored = await Promise.all(
-    types.map(async (type) => ({ ...type, owners: await records.namespacesOf(type.name).read() })),
-  );
+  const { records, user, logger } = check;
+  const stored = await readOwners(workflows, check);
   // A process that is refused must not keep the right one from claiming its other types.
   rejectForeignTypes(stored);
   if (user === 'tool') return;
@@ -57,15 +55,33 @@ export async function checkNamespaces(workflows: readonly string[], check: Names
   if (user === 'worker' && unclaimed.length > 0) logger.warn(UNCLAIMED_WARNING, { workflows: unclaimed });
 }
 
-interface TypeOwners {
+export interface TypeOwners {
   readonly name: string;
   readonly own: string;
   readonly owners: readonly string[];
 }
 
+export function readOwners(
+  workflows: readonly string[],
+  { records, fullName }: Pick<NamespaceCheck, 'records' | 'fullName'>,
+): Promise<readonly TypeOwners[]> {
+  const reads = workflows.map(async (name) => ({
+    name,
+    own: namespaceOfType(name, fullName),
+    owners: await records.namespacesOf(name).read(),
+  }));
+  return Promise.all(reads);
+}
+
+export function isForeignType({ own, owners }: TypeOwners): boolean {
+  return owners.length > 0 && !owners.includes(own);
+}
+
+export function describeForeignType({ name, own, owners }: TypeOwners): string {
+  return `the store's "${name}" workflows belong to ${owners.join(' and ')}, not to ${own}`;
+}
+
 function rejectForeignTypes(types: readonly TypeOwners[]): void {
-  const problems = types
-    .filter(({ own, owners }) => owners.length > 0 && !owners.includes(own))
-    .map(({ name, own, owners }) => `the store's "${name}" workflows belong to ${owners.join(' and ')}, not to ${own}`);
+  const problems = types.filter(isForeignType).map(describeForeignType);
   if (problems.length > 0) throw new ForeignWorkflowsError(problems);
 }
