@@ -4,6 +4,7 @@ import type { FleetRelease } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
+import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
 import { running } from '../../stories/support/story.js';
 import { expectToFailUntilAccepted, passes, rehearsalOf, startFleet, verdictOf } from './verdicts.js';
 
@@ -98,6 +99,11 @@ describe('workflows', () => {
       /^error: .*1 unfinished run .* from namespace public\/default, but .* public\/staging/,
     );
     await fleet.scale(0);
+    // As `pulsework workflows claim` does.
+    await fleet.operate(({ workflows }) => {
+      const records = WorkflowRecords.of(workflows!.store, { clock: fleet.clock });
+      return records.namespacesOf('edit').change(fleet.clock, () => [staging.namespace]);
+    });
     await fleet.scale(1, staging);
     expect(await verdictOf(fleet, staging)).toMatchObject({ ok: true });
   });
