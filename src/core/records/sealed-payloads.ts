@@ -1,15 +1,18 @@
 // Encodes the payloads of the outgoing messages that wait in a table, so that a copy of the database does not show what the
 // topic would hide.
 import { PulseworkError, toError } from '../base/errors.js';
-import type { EncodedMessage } from '../message/message.js';
+import type { ProducerOptions } from '../message/producer-options.js';
 import type { WorkflowCodec } from './workflow-codec.js';
 
-/** @throws PulseworkError PUBLISH_REFUSED if the message is encrypted on its topic, but would be stored in clear text */
-export function assertMayBeStored(topic: string, message: EncodedMessage, codec: WorkflowCodec | undefined): void {
-  if (codec !== undefined || message.producer?.encryptWith === undefined) return;
+/** Whether a message with these options is encrypted on its topic, but would be stored in clear text. */
+export function wouldLoseEncryption(producer: ProducerOptions | undefined, codec: WorkflowCodec | undefined): boolean {
+  return codec === undefined && producer?.encryptWith !== undefined;
+}
+
+export function lostEncryptionError(topic: string): PulseworkError {
   const rule = 'the topic has "encryptWith", but the database would hold the message in clear text';
   const remedy = 'set "workflowCodec" in the config, or pass it to outbox.open() in a process without a runtime';
-  throw new PulseworkError('PUBLISH_REFUSED', `message for topic ${JSON.stringify(topic)}: ${rule}; ${remedy}`);
+  return new PulseworkError('PUBLISH_REFUSED', `message for topic ${JSON.stringify(topic)}: ${rule}; ${remedy}`);
 }
 
 export function sealPayload(payload: Uint8Array | null, codec: WorkflowCodec): Uint8Array | null {

@@ -1,6 +1,6 @@
 // The outgoing messages that wait in an outbox or in an idempotency record are encoded with `workflowCodec`.
 import Database from 'libsql';
-import { aesGcmCodec, days, defineHandler, idempotent, minutes, success, topic } from 'pulsework';
+import { aesGcmCodec, days, defineHandler, idempotent, minutes, success, topic, type HandlerOptions } from 'pulsework';
 import { sqliteIdempotencyStore, sqliteOutbox } from 'pulsework/sqlite';
 import { testRuntime } from 'pulsework/testing';
 import { expect, it } from 'vitest';
@@ -12,7 +12,7 @@ const cards = topic<string>('cards');
 const encryptedCards = topic<string>('cards', { producer: { encryptWith: ['vault'] } });
 const workflowCodec = aesGcmCodec({ keys: { k1: Buffer.alloc(32, 1).toString('base64') }, encryptWith: 'k1' });
 
-function openShop(output = cards) {
+function openShop(output = cards, options: HandlerOptions = {}) {
   const database = closedAfterTest(new Database(':memory:'));
   const outbox = sqliteOutbox({ database });
   const store = sqliteIdempotencyStore({ database });
@@ -24,7 +24,7 @@ function openShop(output = cards) {
     subscription: 'pay',
     idempotent: once,
     publishes: [output],
-    redelivery: { maxDeliveries: 1 },
+    ...options,
     handle: () => ((runs += 1), success(output.message(CARD))),
   });
   const add = database.transaction(() => outbox.add(database, output.message(CARD)));
@@ -46,7 +46,7 @@ it('a record hides its outputs, and a duplicate publishes them again', async () 
 });
 
 it('a worker without the codec neither runs the duplicate nor publishes ciphertext', async () => {
-  const { pay, runs } = openShop();
+  const { pay, runs } = openShop(cards, { redelivery: { maxDeliveries: 1 } });
   for (const codec of [workflowCodec, undefined]) {
     await using kit = await testRuntime({ handlers: [pay], workflowCodec: codec });
     await kit.publish(orders, 'A-1');
@@ -72,13 +72,31 @@ it('an outbox row hides its payload, and waits for a relay that has the codec', 
   }
 });
 
-it('without a codec, a message for a topic with encryptWith is stored in no table', async () => {
-  const { outbox, pay, add, read } = openShop(encryptedCards);
-  await using kit = await testRuntime({ handlers: [pay], outbox });
-  await kit.publish(orders, 'A-1');
-  await kit.advanceBy(minutes(1));
+it('without a codec, the outbox refuses a message for a topic with encryptWith', async () => {
+  const { outbox, add, read } = openShop(encryptedCards);
+  await outbox.open();
 
   expect(add).toThrow('set "workflowCodec"');
-  expect(kit.deadLetters(orders)).toMatchObject([{ reason: expect.stringContaining('in clear text') }]);
-  expect(read('SELECT outcome FROM pulsework_idempotency UNION SELECT payload FROM pulsework_outbox')).toEqual([]);
+  expect(read('SELECT payload FROM pulsework_outbox')).toEqual([]);
+});
+
+it('without a codec, an idempotent handler that lists such a topic does not start', async () => {
+  const { pay } = openShop(encryptedCards);
+
+  await expect(testRuntime([pay])).rejects.toThrow(/"cards" has "encryptWith".*set "workflowCodec"/);
+  await using kit = await testRuntime({ handlers: [pay], workflowCodec });
+  expect(kit.runtime.state).toBe('running');
+});
+
+it('without a codec, such an output is not recorded, and its handler does not repeat its work', async () => {
+  const { pay, read, runs } = openShop(encryptedCards, { publishes: undefined });
+  await using kit = await testRuntime([pay]);
+  for (const order of ['A-1', 'A-1']) {
+    await kit.publish(orders, order);
+    await kit.advanceBy(minutes(30));
+  }
+
+  const letter = { cause: 'publish-refused', reason: expect.stringContaining('in clear text') as string };
+  expect([runs(), kit.deadLetters(orders)]).toMatchObject([1, [letter, letter]]);
+  expect(read(`SELECT outcome ->> '$.kind' FROM pulsework_idempotency`)).toEqual(['poison']);
 });
