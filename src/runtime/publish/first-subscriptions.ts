@@ -2,7 +2,7 @@
 // creates the subscriptions of the config's handlers, whose workers may not have started yet.
 import type { LRUCache } from 'lru-cache';
 import { countedCache } from '../../core/base/bounded.js';
-import { isPermanentError } from '../../core/base/errors.js';
+import { TransportError, isPermanentError } from '../../core/base/errors.js';
 import { isNonPersistentTopic, isScalableTopic } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { Publisher, PublisherRequest, Transport } from '../../ports/transport.js';
@@ -49,10 +49,15 @@ export class FirstSubscriptions {
         await publisher.close().catch(() => undefined);
       } catch (error) {
         // The role or the namespace may forbid it, and an administrator then creates the subscriptions.
-        if (!isPermanentError(error)) throw error;
+        if (!isPermanentError(error) && !isTakenByExclusiveProducer(error)) throw error;
       }
     }
   }
+}
+
+/** The caller's own access mode decides whether it fails, waits or takes over. */
+function isTakenByExclusiveProducer(error: unknown): boolean {
+  return error instanceof TransportError && error.code === 'PRODUCER_BUSY';
 }
 
 /** A workflow's event topic has its own rule, and a scalable topic keeps only what a consumer has registered for. */

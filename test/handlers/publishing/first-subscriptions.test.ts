@@ -79,3 +79,21 @@ it.each([
 
   expect([await publish(), await publish(), backlogs('orders')]).toEqual([first, 'confirmed', expected]);
 });
+
+it.each(['exclusive-with-fencing', 'wait-for-exclusive'] as const)(
+  'a producer with accessMode %s takes over from an exclusive one',
+  async (accessMode) => {
+    const { transport, runtime, backlogs } = await startApi();
+    const earlier = await transport.publisher('orders', { accessMode });
+    const opening = vi.spyOn(transport, 'publisher');
+
+    const publishing = runtime.publisher(topic<string>('orders', { producer: { accessMode } })).publish('A-1');
+    await vi.waitFor(() =>
+      expect(opening).toHaveBeenCalledWith(expect.anything(), expect.objectContaining({ accessMode })),
+    );
+    await earlier.close();
+    await publishing;
+
+    expect(backlogs('orders')).toEqual({ billing: 1, shipping: 1 });
+  },
+);
