@@ -9,10 +9,17 @@ interface SchemaNode {
   readonly oneOf?: readonly SchemaNode[];
   readonly allOf?: readonly SchemaNode[];
   readonly properties?: Readonly<Record<string, SchemaNode>>;
+  readonly const?: unknown;
+  readonly enum?: readonly unknown[];
   readonly items?: SchemaNode | boolean;
   readonly additionalProperties?: SchemaNode | boolean;
   /** Set if the validator's own code changes the value first, and may rename its fields. */
   isPreprocessed?: boolean;
+}
+
+interface Discriminator {
+  readonly name: string;
+  readonly values: ReadonlySet<unknown>;
 }
 
 interface ZodNode {
@@ -85,6 +92,10 @@ class DeclaredShape {
   readonly #fieldsByPlainName: Map<string, string[]>;
   readonly #itemNodes: readonly SchemaNode[];
   readonly #shapeByField: Map<string, DeclaredShape> = new Map();
+  readonly #branches: readonly SchemaNode[];
+  /** The field that tells the branches apart, such as an event's type. */
+  readonly #discriminator: Discriminator | undefined;
+  readonly #shapeByDiscriminatorValue: Map<unknown, DeclaredShape> = new Map();
   #itemShape: DeclaredShape | undefined;
 
   constructor(all: readonly SchemaNode[], shapes: SchemaShapes) {
@@ -93,6 +104,8 @@ class DeclaredShape {
       this.#nodesByField.getOrInsert(name, []).push(node);
     }
     this.#shapes = shapes;
+    this.#branches = branches;
+    this.#discriminator = findDiscriminator(this.#nodesByField);
     this.#fieldsByPlainName = Map.groupBy(this.#nodesByField.keys(), plainName);
     this.#itemNodes = branches
       .flatMap(({ items, additionalProperties }) => [items, additionalProperties])
@@ -106,6 +119,24 @@ class DeclaredShape {
   findMisspelledField(value: unknown): string | undefined {
     if (this.#isEmpty || typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return undefined;
     if (Array.isArray(value) && this.#items.#isEmpty) return undefined;
+    return this.#shapeOfOwnBranch(value).#findInFields(value);
+  }
+
+  /** Leaves out the branches that the value is not of, because their fields say nothing about it. */
+  #shapeOfOwnBranch(value: object): DeclaredShape {
+    if (this.#discriminator === undefined) return this;
+    const { name, values } = this.#discriminator;
+    const own: unknown = Reflect.get(value, name);
+    if (!values.has(own)) return this;
+    return this.#shapeByDiscriminatorValue.getOrInsertComputed(own, () => {
+      const matching = this.#branches.filter(
+        ({ properties }) => allowedValuesOf(properties?.[name])?.includes(own) ?? true,
+      );
+      return new DeclaredShape(matching, this.#shapes);
+    });
+  }
+
+  #findInFields(value: object): string | undefined {
     for (const key of Object.keys(value)) {
       const nodes = this.#nodesByField.get(key);
       const missing = nodes === undefined ? this.#missingFieldLike(key, value) : undefined;
@@ -131,6 +162,20 @@ class DeclaredShape {
   get #items(): DeclaredShape {
     return (this.#itemShape ??= this.#shapes.shapeOf(this.#itemNodes));
   }
+}
+
+function findDiscriminator(nodesByField: ReadonlyMap<string, readonly SchemaNode[]>): Discriminator | undefined {
+  for (const [name, nodes] of nodesByField) {
+    const lists = nodes.map(allowedValuesOf).filter((list) => list !== undefined);
+    const values = new Set(lists.flat());
+    if (lists.some((list) => list.length < values.size)) return { name, values };
+  }
+  return undefined;
+}
+
+/** Undefined if the node does not list its values. */
+function allowedValuesOf(node: SchemaNode | undefined): readonly unknown[] | undefined {
+  return node?.const === undefined ? node?.enum : [node.const];
 }
 
 function branchesOf(nodes: readonly SchemaNode[], root: SchemaNode): SchemaNode[] {

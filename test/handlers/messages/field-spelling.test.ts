@@ -1,5 +1,5 @@
 // A producer spells a declared field in another letter case, or with other underscores.
-import { defineHandler, success, topic, type Topic } from 'pulsework';
+import { defineHandler, success, topic, type HandlerOptions, type Topic } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { jsonSchemaCodec } from 'pulsework/schemas';
 import { testRuntime } from 'pulsework/testing';
@@ -13,12 +13,19 @@ const Tree = z.object({
     return z.array(Tree).optional();
   },
 });
+const Event = z.discriminatedUnion('type', [
+  Payment.extend({ type: z.literal('paid'), id: z.string() }),
+  z.object({ type: z.enum(['viewed', 'shared']) }),
+  z.object({ type: z.literal('imported'), amount_cents: z.number() }),
+]);
 
 /** @returns what the handler has received, or the reason of the dead letter */
-async function deliver(source: Topic<never>, payload: unknown): Promise<unknown> {
+async function deliver(source: Topic<never>, payload: unknown, options: HandlerOptions = {}): Promise<unknown> {
   let received: unknown;
   const handle = (delivery: { readonly payload: unknown }) => ((received = delivery.payload), success());
-  await using kit = await testRuntime([defineHandler({ name: 'book', source, subscription: 'ledger', handle })]);
+  await using kit = await testRuntime([
+    defineHandler({ name: 'book', source, subscription: 'ledger', handle, ...options }),
+  ]);
   await kit.publish(source.name, payload);
   await kit.settled();
   return received ?? kit.deadLetters(source)[0]?.reason;
@@ -34,12 +41,14 @@ it.each<[z.ZodType, unknown, string]>([
     'byShop.eu.amountCents',
   ],
   [Tree, { parts: [{}, { parts: [{ AmountCents: 5 }] }] }, 'parts.1.parts.0.amountCents is missing'],
+  [Event, { type: 'paid', id: 'A', amount_cents: 5 }, 'amountCents is missing'],
 ])('a message with another spelling is a dead letter (%#)', async (payload, sent, reason) => {
   expect(await deliver(topic('payments', { payload }), sent)).toContain(reason);
 });
 
 it.each<[string, z.ZodType, unknown, unknown]>([
   ['an absent field', Payment, { note: 'a' }, { amountCents: 0 }],
+  ['a field like that of another event type', Event, { type: 'viewed', _id: 'A' }, { type: 'viewed' }],
   ['both spellings', Payment, { amountCents: 5, AmountCents: 6 }, { amountCents: 5 }],
   [
     'a declared second spelling',
@@ -62,6 +71,15 @@ it.each<[string, z.ZodType, unknown, unknown]>([
 ])('a handler receives a message with %s', async (_, payload, sent, expected) => {
   expect(await deliver(topic('payments', { payload }), sent)).toEqual(expected);
 });
+
+it.each<HandlerOptions>([{ type: 'broadcast' }, { deadLetter: 'skip' }])(
+  'a handler that would discard such a message receives it (%j)',
+  async (options) => {
+    const customers = topic('customers', { payload: z.object({ id: z.string().optional(), tier: z.string() }) });
+
+    expect(await deliver(customers, { _id: 'A', tier: 'gold' }, options)).toEqual({ tier: 'gold' });
+  },
+);
 
 it.each([avroCodec, jsonSchemaCodec])('%o does not apply a default to such a field', (createCodec) => {
   const codecWith = (name: string) =>
