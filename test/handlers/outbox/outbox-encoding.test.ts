@@ -58,6 +58,22 @@ it.each(PREPARED_OR_NOT)("a handler's workflow codec encodes the event in %s", a
   expect(published.map(payloadOf)).toMatchObject([{ v: 2, encoded: { $pulsework: 'encoded' } }]);
 });
 
+it('the workflow codec that was passed to open() encodes an event on its topic too', async () => {
+  const { world, outbox, add } = worldWithOutbox();
+  const event = { v: 1, id: 'a', kind: 'start', eventId: 'e', input: 'SECRET' };
+  const message = workflowEvents('job').message(event as never);
+  const workflowCodec = testCodec();
+  await outbox.open({ workflowCodec });
+  await outbox.open({ plugins: [] });
+  add(message);
+
+  await world.start({ handlers: [], outbox, workflowCodec });
+  await world.clock.advanceBy(2_000);
+
+  const published = await world.read(message.topic.name);
+  expect(published.map(payloadOf)).toMatchObject([{ v: 2, encoded: { $pulsework: 'encoded' } }]);
+});
+
 it.each(PREPARED_OR_NOT)("onCreate receives the handled message's properties for %s", async (_, isPrepared) => {
   const onCreate: Plugin['onCreate'] = ({ parentProperties }) => ({ tenant: parentProperties?.['tenant'], own: 'no' });
   const message = receipts.message(1, { properties: { own: 'yes' } });
