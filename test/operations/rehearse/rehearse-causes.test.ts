@@ -172,6 +172,26 @@ test('a dropped field is no rename if the running release has the same default b
   );
 });
 
+test('a release fails if it would dead-letter the messages that spell a field differently', async () => {
+  const booking = (payload: z.ZodType) => ({
+    handlers: [
+      defineHandler({
+        name: 'book',
+        subscription: 'ledger',
+        source: topic('fees', { payload }),
+        handle: () => success(),
+      }),
+    ],
+  });
+  const fleet = await startFleet(booking(z.object({ amount_cents: z.number() })), 1);
+  await fleet.scale(0);
+  await fleet.publish('fees', { amount_cents: 5 });
+
+  expect(await verdictOf(fleet, booking(z.object({ amountCents: z.number().default(0) })))).toMatchObject(
+    fails(/amountCents is missing, but the message has "amount_cents"/),
+  );
+});
+
 test('a renamed handler causes a warning only if it has published, even before a restart', async () => {
   const grading = (name: string) => ({
     status: true,

@@ -1,5 +1,5 @@
 // Finds the fields that a schema may have renamed: it ignores one that the values have, and expects one that none has.
-import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
 import { isDeepStrictEqual } from 'node:util';
 import type { Redact } from '../../../core/outcome/redaction.js';
 import { revealRoundedIntegers } from '../../../core/message/rounded-integers.js';
@@ -50,7 +50,10 @@ export class FieldUsage {
         }
         return result;
       });
-    return { '~standard': { version: 1, vendor: own.vendor, validate: validate as typeof own.validate } };
+    // The decoder reads the declared fields from the JSON Schema.
+    const { jsonSchema } = own as Partial<StandardJSONSchemaV1.Props>;
+    const watched = { version: 1, vendor: own.vendor, validate: validate as typeof own.validate, jsonSchema } as const;
+    return { '~standard': watched };
   }
 
   /** @returns phrases such as `ignores their "discount", and expects the optional "rebate", which none of them has` */
