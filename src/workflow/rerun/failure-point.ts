@@ -68,16 +68,21 @@ function pointOfError({ record, journal }: Run): FailurePoint {
   const cause = results.findLast(({ at }) => causes.includes(at));
   // A step that was stopped may finish long after the error.
   const last = cause ?? results.findLast(({ isStopped }) => isStopped !== true) ?? results.at(-1);
+  const wasStopped = journal.some(({ kind }) => kind === 'cancelled');
   // A run that was stuck in its compensations had already failed.
   const wasCompensating =
-    !journal.some(({ kind }) => kind === 'cancelled') &&
+    !wasStopped &&
     (question !== undefined || commands.some(({ command, isScoped }) => command === 'compensate' && isScoped !== true));
-  if ((record.status !== 'failed' && !wasCompensating) || last === undefined) {
-    return { index: Infinity, causes: [] };
-  }
+  const hasThrown = wasCompensating || hasFailedByItself(record, wasStopped && cause === undefined);
+  if (!hasThrown || last === undefined) return { index: Infinity, causes: [] };
   const isOwnError = cause === undefined;
   const cleanups = isOwnError ? findFinalCleanups(journal, commands) : [];
   return { index: journal.indexOf(last), causes: [...causes, ...cleanups, last.at], isOwnError };
+}
+
+/** Past its point of no return, a stopped run has the status `failed` too. */
+function hasFailedByItself({ status, error }: Run['record'], mayBeStopped: boolean): boolean {
+  return status === 'failed' && !(mayBeStopped && error?.code === 'WORKFLOW_IRREVERSIBLE');
 }
 
 /** The cleanups after which the code started nothing. Their branch may have kept its error until the others ended. */

@@ -44,7 +44,12 @@ function createShop() {
       debit: async (account: string, _cents: number, key: string) => ({ entryId: await ledger.apply(account, key) }),
       reverse: ledger.undo.bind(ledger),
     },
-    courier: { book: courier.apply.bind(courier), cancel: courier.undo.bind(courier) },
+    courier: {
+      book: courier.apply.bind(courier),
+      cancel: courier.undo.bind(courier),
+      ship: (_: string, key: string) => courier.apply('parcel', key),
+    },
+    sendReceipt: () => undefined,
   }) as Record<'order' | 'payment', WorkflowDefinition>;
   return { ledger, courier, order, payment };
 }
@@ -57,7 +62,7 @@ it('the saga leaves nothing behind after any refusal, lost answer or cancellatio
       events: [{ afterMs: 0, workflow: order, id: 'A-1', start: ORDER }],
       check({ status }) {
         if (status === 'stuck') return;
-        const expected = status === 'completed' ? [ORDER.account, 'A-1'] : [];
+        const expected = status === 'completed' ? [ORDER.account, 'A-1', 'parcel'] : [];
         expect([...ledger.standing, ...courier.standing]).toEqual(expected);
       },
     };
