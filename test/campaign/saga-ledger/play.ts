@@ -3,7 +3,7 @@ import { hours, minutes } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
 import type { WorkflowClient, WorkflowHistory, WorkflowRecord } from 'pulsework/workflow';
 import { sleep } from '../../../src/core/base/waits.js';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import { JOURNAL_FORMAT_VERSION, hasEnded, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
 import { current, type Release } from '../../support/workflow/two-releases.js';
 import { ignoreRefusalAfterTimeout } from '../refused-cancellations.js';
 import { judgePayments, orderIdOf, runsThatWaitUnseen, violationsOf, type Verdict } from './audit.js';
@@ -69,6 +69,7 @@ class Performance {
 
     const client = await fleet.connectClient(current);
     const operator = new Operator(client, fleet.provider.ledger, this.#story.operatorSeed);
+    await this.#keepCurrentWorkerIfNeeded(client);
     await this.#waitUntilQuiet();
     const verdicts = await this.#audit();
     await this.#answerQuestions(operator, () => this.#waitUntilQuiet());
@@ -115,6 +116,16 @@ class Performance {
         this.#phase = Math.min(this.#phase + 1, this.#rollout.length - 1);
         return this.#fleet.deploy(this.#rollout[this.#phase]!);
     }
+  }
+
+  /** The upgrade page asks for one worker of this release while a run has a journal format that the last one lacks. */
+  async #keepCurrentWorkerIfNeeded(client: WorkflowClient): Promise<void> {
+    const releases = this.#rollout[this.#phase]!;
+    if (releases.includes(current)) return;
+    const open = (await this.#records()).filter(({ status }) => !hasEnded(status));
+    const histories = await Promise.all(open.map(({ name, id }) => client.history(name, id)));
+    const isNew = (entry: JournalEntry) => entry.kind === 'command' && entry.format === JOURNAL_FORMAT_VERSION;
+    if (histories.some(({ journal }) => journal.some(isNew))) await this.#fleet.deploy([current, ...releases.slice(1)]);
   }
 
   async #waitUntilQuiet(): Promise<void> {
