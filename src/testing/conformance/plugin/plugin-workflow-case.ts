@@ -4,6 +4,7 @@ import { memoryWorkflowStore } from '../../../stores/memory/memory-workflow-stor
 import { defineWorkflow } from '../../../workflow/define/define-workflow.js';
 import { Workflows } from '../../../workflow/workflows.js';
 import type { PluginTestEnvironment } from './plugin-test-environment.js';
+import { loadStepAnalysis } from '../../../workflow/define/step-mutations.js';
 
 /** Above a broker's default size limit, and so above the threshold of a plugin for large payloads. */
 const LARGE_INPUT_LENGTH = 6 * 1024 * 1024;
@@ -20,6 +21,7 @@ export async function runWorkflows(world: PluginTestEnvironment): Promise<void> 
     input,
     run: (flow, text) => flow.step('measure', () => lengthOf(text), { redelivery: { maxDeliveries: 1 } }),
   });
+  await loadStepAnalysis();
   const starting = Workflows.start({ runtime, store: memoryWorkflowStore(), definitions: [measure] });
   const workflows = await world.advanceUntilSettled(starting, 'workflow startup');
   const statusAtEnd = async (text: string): Promise<string | undefined> => {
