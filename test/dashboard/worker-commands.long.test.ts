@@ -238,7 +238,7 @@ it('`workflows` commands and `status` say that a type is paused', async () => {
   const run = await withHeldOrder();
   await run('workflows pause order');
 
-  for (const line of ['resume-all order --dry-run', 'cancel-all order --yes', 'resume order a']) {
+  for (const line of ['resume-all order --dry-run', 'resume order a', 'cancel-all order --yes']) {
     expect((await run(`workflows ${line}`)).stderr).toContain('The type order is paused');
   }
   // An idle worker reads the pause only at an activation, and "a" may have been cancelled before the pause applied.

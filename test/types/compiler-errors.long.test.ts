@@ -52,8 +52,7 @@ const MISTAKES = Object.entries({
   "void flow.step('a', () => 1, { timeoutMS: 1 });": "Did you mean to write 'timeoutMs'?",
   "void flow.step('a', { topic: 'a', input: 1 }, { timeoutMS: 1 });": "Did you mean to write 'timeoutMs'?",
   "void flow.step('a', () => 1, { redelivery: { maxDeliverys: 1 } });": "Did you mean to write 'maxDeliveries'?",
-  "void flow.step('a', () => 1, { compensate: Promise.resolve() });":
-    "'Promise<void>' is not assignable to type 'Compensation<number>",
+  "void flow.step('a', () => 1, { compensate: Promise.resolve() });": `'Promise<void>' is not assignable to type '"impossible" | "unnecessary" | Compensation<number>`,
 });
 
 it.each([true, false])(

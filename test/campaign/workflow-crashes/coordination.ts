@@ -27,6 +27,7 @@ import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { Worker, type FaultStep, type WorkerPlace } from './worker.js';
+import { loadStepAnalysis } from '../../../src/workflow/define/step-mutations.js';
 
 const JOBS = ['a1', 'a2', 'b1', 'a3', 'b2'];
 const TICKS = [1, 2, 3];
@@ -36,7 +37,8 @@ const jobs = topic('jobs', { payload: z.string() });
 const keyOf = (id: string): string => id.slice(0, 1);
 
 /** @returns the violations */
-export function runCoordination(seed: number): Promise<readonly string[]> {
+export async function runCoordination(seed: number): Promise<readonly string[]> {
+  await loadStepAnalysis();
   return new Coordination(seed, memoryWorkflowStore()).run();
 }
 

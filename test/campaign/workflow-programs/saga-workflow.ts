@@ -111,7 +111,10 @@ class SagaRun {
       case 'child':
         return flow.child(sagaChild, statement.ms);
       case 'deadline':
-        await flow.race({ ready: flow.step('poll', () => defer(700), { compensate: 'unnecessary' }), late: flow.sleep('deadline', statement.ms) });
+        await flow.race({
+          ready: flow.step('poll', () => defer(700), { compensate: 'unnecessary' }),
+          late: flow.sleep('deadline', statement.ms),
+        });
         throw flow.failure('the deadline has passed');
       case 'throw':
         throw flow.failure('thrown by the saga');

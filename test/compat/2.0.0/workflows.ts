@@ -216,7 +216,7 @@ const patient = defineWorkflow({
   async run(flow) {
     const { charge, finish } = stepsOf('patient', flow);
     const charged = await charge();
-    const callChild = () => flow.child('slip', null, { id: flow.id });
+    const callChild = () => flow.child('slip', null, { id: flow.id, ...(!writing && { compensate: 'unnecessary' }) });
     const call = flow.scope('call', callChild, { timeoutMs: writing ? 3_000 : hours(1) });
     return finish(charged, await call.catch((error: unknown) => (error as { code: string }).code));
   },

@@ -1,5 +1,5 @@
 // Three workers that run the checkout of docs/guides/payments.md for one order, on a database that can be restored.
-import { minutes, poison, topic } from 'pulsework';
+import { defer, minutes, poison, topic } from 'pulsework';
 import {
   defineWorkflow,
   memoryWorkflowStore,
@@ -63,8 +63,10 @@ async function createShop() {
   let backup = memoryWorkflowStore();
   const fleet = await startFleet({ handlers: [] }, { workflowStore: forwardingTo(() => live) });
   const bank = new UnreliableBank(fleet.clock);
-  const state = { canShip: true, isRestored: false };
-  const Checkout = loadCheckout(() => state.canShip || poison('no courier'));
+  const state = { canShip: true, isCourierBusy: false, isRestored: false };
+  const Checkout = loadCheckout(() =>
+    state.isCourierBusy ? defer(minutes(1)) : state.canShip || poison('no courier'),
+  );
 
   function rewind(name: string, subscription: string): void {
     const cursor = fleet.broker.subscribe(

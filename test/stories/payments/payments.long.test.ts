@@ -69,7 +69,7 @@ describe('an order that could not ship', () => {
     shop.bank.recover();
 
     await expect(shop.order().retry()).rejects.toThrow('has an unfinished compensation');
-    await shop.order().retry({ from: 'charge' });
+    await shop.order().retry({ from: 'charge', force: true });
 
     expect(await shop.outcome()).toEqual(PAID);
   });
@@ -251,7 +251,8 @@ describe('the two cases that the guide leaves to the operator of a restore', () 
   });
 
   it('a refunded order whose charge is in the backup is not refunded again by a cancellation days later', async () => {
-    const shop = await openShop({ run: checkOutAndWait });
+    const shop = await openShop();
+    shop.state.isCourierBusy = true;
     await shop.place();
     await shop.backUp();
     await shop.order().cancel();
