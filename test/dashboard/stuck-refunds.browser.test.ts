@@ -54,16 +54,16 @@ it('Resume continues the selected or matching runs, and leaves a paused one alon
   expect(ledger.of('plain-3')).toEqual(['reserve', 'charge']);
 });
 
-it('Mark as done skips the refund, and the timeline says so', async (context) => {
+it('"I have undone it" skips the refund, and the timeline says so', async (context) => {
   const { board, ledger } = await withStuckOrders(['plain']);
   const page = await browser.open(context, board, '/workflows/order/plain');
-  await page.getByRole('button', { name: 'Mark as done' }).click();
+  await page.getByRole('button', { name: 'I have undone it' }).click();
   await page.getByRole('dialog').getByText('Mark the compensation of "charge" as done?').waitFor();
   await expectAccessible(page);
   await screenshots(page, 'mark-done');
   await page.keyboard.press('Escape');
 
-  await confirmAction(page, 'Mark as done');
+  await confirmAction(page, 'I have undone it');
 
   await showsStatus(page, 'failed');
   await page.getByRole('option', { name: /compensation of charge done by hand/ }).waitFor();
@@ -82,7 +82,7 @@ it('a held step cannot be marked as done, and a second cancellation has a warnin
 
   const heldPage = await browser.open(context, board, '/workflows/order/held');
   await heldPage.getByRole('button', { name: 'Resume' }).waitFor();
-  expect(await heldPage.getByRole('button', { name: 'Mark as done' }).count()).toBe(0);
+  expect(await heldPage.getByRole('button', { name: 'I have undone it' }).count()).toBe(0);
 
   const loanPage = await browser.open(context, board, '/workflows/order/loan');
   await loanPage.getByRole('button', { name: 'Cancel', exact: true }).click();
@@ -98,7 +98,7 @@ it('a read-only dashboard hides both buttons, and refuses their requests', async
   expect(await page.getByRole('button', { name: 'Resume' }).count()).toBe(0);
   await page.getByRole('link', { name: 'plain', exact: true }).click();
   await showsStatus(page, 'stuck');
-  expect(await page.getByRole('button', { name: 'Mark as done' }).count()).toBe(0);
+  expect(await page.getByRole('button', { name: 'I have undone it' }).count()).toBe(0);
 
   expect(await callApi(board, 'workflows/resume-all', { workflows: [key] })).toMatchObject({ status: 403 });
   expect(await callApi(board, 'workflows/mark-done', { ...key, step: 'charge' })).toMatchObject({ status: 403 });

@@ -29,7 +29,7 @@ async function withStuckOrders(courier: 'down' | 'silent', ...ids: readonly stri
   return { board, providers, workflows };
 }
 
-it('a waiting rollback shows the key of its step, and Retry goes forward with that key', async (context) => {
+it('a waiting rollback shows the key of its step, and keeping the order goes forward with that key', async (context) => {
   const { board, providers } = await withStuckOrders('silent', 'plain');
   const page = await browser.open(context, board, '/workflows/order/plain');
 
@@ -37,7 +37,7 @@ it('a waiting rollback shows the key of its step, and Retry goes forward with th
   await expectAccessible(page);
   await screenshots(page, 'unknown-effect');
   expect(await page.getByRole('button', { name: 'Resume' }).count()).toBe(0);
-  await confirmAction(page, 'Retry');
+  await confirmAction(page, 'It had, so keep the order');
 
   await showsStatus(page, 'completed');
   expect(providers.effectsOf('plain')).toEqual(['charge', 'ship']);
@@ -46,7 +46,7 @@ it('a waiting rollback shows the key of its step, and Retry goes forward with th
 it('a pause closes an open Retry dialog, and no retry ends that pause', async (context) => {
   const { board, providers, workflows } = await withStuckOrders('down', 'plain');
   const page = await browser.open(context, board, '/workflows/order/plain');
-  await page.getByRole('button', { name: 'Retry' }).click();
+  await page.getByRole('button', { name: 'It had, so keep the order' }).click();
   await page.getByRole('dialog').getByText('Nothing is undone').waitFor();
 
   await workflows.pause('order', 'plain');
@@ -56,11 +56,11 @@ it('a pause closes an open Retry dialog, and no retry ends that pause', async (c
   expect(providers.effectsOf('plain')).toEqual(['charge']);
 });
 
-it('Mark as failed lets a held order refund, and the timeline says so', async (context) => {
+it('"It had no effect" lets a held order refund, and the timeline says so', async (context) => {
   const { board, providers } = await withStuckOrders('down', 'held');
   const page = await browser.open(context, board, '/workflows/order/held');
 
-  await confirmAction(page, 'Mark as failed');
+  await confirmAction(page, 'It had no effect');
 
   await showsStatus(page, 'failed');
   await page.getByRole('option', { name: /ship marked as failed/ }).waitFor();

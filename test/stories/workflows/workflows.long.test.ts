@@ -159,7 +159,10 @@ it('a stuck saga refunds once when it is resumed twice after the fix', async () 
   await fleet.deploy(release((id) => refunded.push(id)));
   expect(await statuses(fleet, 'order')).toEqual(['stuck']);
   for (const id of ORDERS) {
-    await Promise.all([1, 2].map((number) => fleet.worker(number).workflows.resume('order', id)));
+    const answers = await Promise.allSettled(
+      [1, 2].map((number) => fleet.worker(number).workflows.resume('order', id)),
+    );
+    expect(answers.map(({ status }) => status).toSorted()).toEqual(['fulfilled', 'rejected']);
   }
   await fleet.advanceBy(minutes(1));
   expect([refunded.toSorted(), await statuses(fleet, 'order')]).toEqual([ORDERS, ['failed']]);
