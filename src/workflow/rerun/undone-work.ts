@@ -25,17 +25,18 @@ export function readUndoneWork(journal: readonly JournalEntry[], { inherited, pl
   const settledByHand = new Set<number>();
   const partlyUndone = new Set<number>();
   const indexes = new Map(journal.map((entry, index) => [entry, index]));
+  const indexOf = (entry: JournalEntry): number => indexes.get(entry) ?? Infinity;
   for (const { about, effect, answer } of findAnswersAboutEffects(histories)) {
     const subject = histories[about];
     if (subject?.lastEntry.kind !== 'completed') settledByHand.add(about);
-    else if (subject.command.child === undefined) undone.set(about, indexes.get(answer) ?? Infinity);
+    else if (subject.command.child === undefined) undone.set(about, indexOf(answer));
     else if (mayCoverFinishedStep(effect)) partlyUndone.add(about);
   }
   for (const { command, lastEntry, lastAttempt } of histories) {
     const isFinished = lastEntry.kind === 'completed';
     const at = undoneBy(command, lastEntry);
     if (at === undefined || (!isFinished && lastAttempt === undefined)) continue;
-    undone.set(at, isFinished ? (indexes.get(lastEntry) ?? Infinity) : Infinity);
+    undone.set(at, isFinished ? indexOf(lastEntry) : Infinity);
     // The new run looks for the commit of a transactional compensation.
     if (!isFinished && lastAttempt?.recordedUntilMs === undefined) halfUndone.add(at);
   }
