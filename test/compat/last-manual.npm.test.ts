@@ -25,6 +25,8 @@ const PACKAGES = [
 ];
 /** The manual quotes only the beginning of these names, which messages show whole. */
 const WHOLE_NAMES = new Map([['ProducerBlockedQuotaExceeded', 'ProducerBlockedQuotaExceededException']]);
+/** The manual names these as commands of `pulsar-admin`, although the last release's source has the same strings. */
+const NAMES_OF_OTHER_TOOLS = ['partitioned-stats'];
 const CURRENT_CLI = { ...cli, ...loaders, ...main };
 
 /** Maps each part of the manual that no longer works to the reason. */
@@ -146,7 +148,7 @@ describe("the last release's manual", { timeout: TEST_TIMEOUT_MS }, () => {
   });
 
   it('names options, members, error codes and metrics that still exist', () => {
-    const released = declaredNames(release);
+    const released = declaredNames(release).difference(new Set(NAMES_OF_OTHER_TOOLS));
     const current = declaredNames(ROOT);
     const documented = new Map([...documentedNames(codeSpans)].filter(([name]) => released.has(name)));
 

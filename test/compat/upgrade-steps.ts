@@ -12,7 +12,7 @@ export type BreakKind = 'sample' | 'example' | 'export' | 'name' | 'flag';
 
 export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   { heading: 'Workflow code', breaks: ['sample docs/guides/testing-workflows/1.ts'] },
-  { heading: 'Sagas', breaks: ['name nothingToUndo'] },
+  { heading: 'Sagas', breaks: ['name nothingToUndo', 'sample docs/guides/testing-failures/2.ts'] },
   {
     heading: 'Idempotency keys and scopes',
     breaks: [

@@ -37,9 +37,8 @@ async function startProvider() {
   return { url, pidByShipment, actionsOf, recover: () => recovery.open() };
 }
 
-test('through kill -9, an upgrade and a rollback, each order ships once or is refunded', async (context) => {
-  const { pulsar, skip } = context;
-  skipWithoutCommit(context, LAST_RELEASE);
+test('through kill -9, an upgrade and a rollback, each order ships once or is refunded', async ({ pulsar, skip }) => {
+  skipWithoutCommit({ skip }, LAST_RELEASE);
   const name = `upgrade_${randomUUID().slice(0, 8)}`;
   const provider = await startProvider();
   const place: Place = {
