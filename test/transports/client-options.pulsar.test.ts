@@ -170,7 +170,7 @@ describe.each([
   test('sticky ranges decide which worker gets a key', async ({ pulsar, connect }) => {
     const name = pulsar.newTopic();
     const owner = (start: number, end: number) =>
-      worker(connect(), name, { type: 'key-shared', consumer: { stickyRanges: [{ start, end }] } });
+      worker(connect(), name, { type: 'key-shared', ordering: 'none', consumer: { stickyRanges: [{ start, end }] } });
     const low = await owner(0, 9_999);
     const high = await owner(10_000, 65_535);
     const jobs = await publisher(connect(), name);
