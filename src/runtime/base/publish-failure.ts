@@ -13,7 +13,15 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import { causeOf } from '../../core/outcome/failure-report.js';
 import type { NamedStall } from '../../ports/operation-stalls.js';
 
-export interface PublishFailure {
+/** What a call waits for. Neither field is set for a broker call without a topic, such as an acknowledgement. */
+export interface StallTarget {
+  /** The full name of the topic that does not accept the message. */
+  readonly topic?: string | undefined;
+  /** Names the store that a workflow call waits for. */
+  readonly store?: string | undefined;
+}
+
+export interface PublishFailure extends StallTarget {
   /**
    * - `transient`: a transient failure. The message may or may not be stored.
    * - `topic-rejected`: the broker rejects every message for the topic, for example because the topic is missing.
@@ -22,17 +30,13 @@ export interface PublishFailure {
    */
   readonly kind: 'transient' | 'topic-rejected' | 'message-rejected' | 'user-code';
   readonly error: Error;
-  /** Full name of the topic. Omitted if the message did not reach the transport. */
-  readonly topic?: string | undefined;
   /** Set if the producer could not be opened. */
   readonly lacksProducer?: true;
 }
 
 /** Why a message cannot proceed. */
-export interface StallCause {
+export interface StallCause extends StallTarget {
   readonly error: Error;
-  /** The topic that does not accept the message. Omitted for other broker calls, such as an acknowledgement. */
-  readonly topic?: string | undefined;
 }
 
 const TOPIC_REJECTION_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -73,9 +77,15 @@ export function classifyPublishFailure(
   return { kind: isDestination ? 'topic-rejected' : 'message-rejected', error, topic };
 }
 
-/** The messages that wait for one topic share a stall. */
-export function stallOfTopic({ topic, error }: StallCause): NamedStall {
+/** The messages that wait for one topic or store share a stall. */
+export function stallOfTopic({ topic, store, error }: StallCause): NamedStall {
+  if (store !== undefined) return { name: store, kind: 'storage', error };
   return { name: topic ?? '', kind: topic === undefined ? 'connection' : 'publish', topic, error };
+}
+
+/** The dependency that a delivery waits for, as `dependencyDown` names it. */
+export function dependencyOf({ topic, store }: StallTarget): string {
+  return topic ?? store ?? 'broker';
 }
 
 /** Whether the publish should be retried without using an attempt. */

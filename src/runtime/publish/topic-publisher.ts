@@ -57,7 +57,7 @@ export function createTopicPublisher<In>(
         receipt: undefined,
       };
       const { pendingCalls } = parts.publishers;
-      const call = pendingCalls && { topic: name, startedMs: parts.clock.now() };
+      const call = pendingCalls && { target: { topic: name }, startedMs: parts.clock.now() };
       if (call !== undefined) pendingCalls?.add(call);
       let failure: PublishFailure | undefined;
       try {
