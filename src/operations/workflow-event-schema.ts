@@ -16,7 +16,7 @@ const START_FIELDS = {
   attributes: { type: 'object', additionalProperties: { type: 'string' } },
   pulseworkCause: {
     description:
-      'A string that is unique to this start. It keeps idempotency keys across a restore, if the run takes the same path.',
+      'Set it if you may publish this start again as a new message. Starts with the same string get the same idempotency keys.',
   },
   options: { type: 'object', description: `Read only if "v" is ${START_OPTIONS_EVENT_FORMAT}.` },
 };

@@ -57,7 +57,9 @@ test.for(['once', 'reused'])(
     expect(await call('workflows?id=w-1')).toMatchObject({ rows: [{ id: 'w-1' }] });
     expect(await call(`workflows/show?name=${name}&id=w-1`)).toMatchObject({ status: 'completed', detail: reason });
     expect(await call('workflows/delete', { name, id: 'w-1', status: 'completed' })).toEqual({ action: 'deleted' });
-    const left = (await store.list({ limit: 9 })).filter((record) => !record.name.startsWith('pulsework/namespaces/'));
+    const left = (await store.list({ limit: 99 })).filter(
+      (record) => !/^pulsework\/(namespaces|seeds)\//.test(record.name),
+    );
     expect(left).toMatchObject([tombstoneOf(name)]);
   },
 );

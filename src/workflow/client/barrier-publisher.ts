@@ -43,8 +43,8 @@ export class BarrierPublisher {
     });
   }
 
-  async send(key: WorkflowKey, sentMs: number, deadlinesMs?: number): Promise<void> {
-    await this.#publish(key, {}, createBarrierEvent(key.id, sentMs, this.#nextId(), deadlinesMs));
+  async send(key: WorkflowKey, sentMs: number): Promise<void> {
+    await this.#publish(key, {}, createBarrierEvent(key.id, sentMs, this.#nextId()));
   }
 
   /** @returns whether the broker has confirmed the barrier */

@@ -3,7 +3,7 @@
 import { seconds } from '../../core/base/options.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { workflowNotFoundError, wrongStateError } from '../define/workflow-errors.js';
+import { wrongStateError } from '../define/workflow-errors.js';
 import { hasOpenPause, isParkedByPause } from '../pauses/pauses.js';
 import { decodeEvent } from '../records/inbox-item.js';
 import { canTryAgain, hasStuckCommand, stuckStepsOf, type StuckStep } from '../records/stuck-commands.js';
@@ -25,15 +25,13 @@ export interface ReopenedQuestions {
 
 /**
  * @returns the questions for `awaitVerdict`, if only a worker can tell whether the resume has an effect
- * @throws WorkflowError WORKFLOW_NOT_FOUND or ILLEGAL_STATE
+ * @throws WorkflowError ILLEGAL_STATE
  */
 export async function resumeWorkflow(
   host: ClientHost,
-  key: WorkflowKey,
+  record: WorkflowRecord,
   send: SendResume,
 ): Promise<ReopenedQuestions | undefined> {
-  const record = await host.records.quiet.runs.getOutline(key);
-  if (record === undefined) throw workflowNotFoundError(key);
   if (record.status === 'stuck') {
     const stuck = await resumeStuckRun(host, record, send);
     return stuck.length === 0 || stuck.some(canTryAgain) ? undefined : { record, questions: stuck };

@@ -1,4 +1,4 @@
-// Knows the workflow types that a topic can cancel, and whether a cancellation may still be on that topic.
+// Knows the workflow types that a topic can cancel, and whether an event may still be on a trigger's topic.
 import { minutes, seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
@@ -12,27 +12,29 @@ type Timeouts = Pick<DelayedTimeouts, 'holds'>;
 export class CancelTriggers {
   readonly #clock: Clock;
   readonly #timeoutsByWorkflow: Map<string, Timeouts> = new Map();
+  readonly #cancellable: Set<string> = new Set();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Call if any version of the workflow has a `cancelOn` trigger, because it also cancels the runs of older versions. */
-  add(workflow: string, timeouts: Timeouts): void {
+  /** @param cancels any version has a `cancelOn` trigger, which also cancels the runs of older versions */
+  add(workflow: string, timeouts: Timeouts, cancels: boolean): void {
     this.#timeoutsByWorkflow.set(workflow, timeouts);
+    if (cancels) this.#cancellable.add(workflow);
   }
 
   get isEmpty(): boolean {
-    return this.#timeoutsByWorkflow.size === 0;
+    return this.#cancellable.size === 0;
   }
 
   has(workflow: string): boolean {
-    return this.#timeoutsByWorkflow.has(workflow);
+    return this.#cancellable.has(workflow);
   }
 
   /**
-   * For the timers that no barrier of the run itself covers. Read the run afterwards, to find a stored cancellation.
-   * @returns when to ask again, or undefined if the cancellations that were published before `dueMs` are stored
+   * For the timers that no barrier of the run itself covers. Read the run afterwards, to find a stored event.
+   * @returns when to ask again, or undefined if the signals and cancellations that were published before `dueMs` are stored
    */
   async delayedUntilMs({ name, id }: WorkflowKey, dueMs: number): Promise<number | undefined> {
     if ((await this.#timeoutsByWorkflow.get(name)?.holds(id, dueMs)) !== true) return undefined;

@@ -1,18 +1,25 @@
 // An early signal or cancellation whose workflow did not start in time returns to the event topic, marked as expired.
-// The topic's handler turns it into a dead letter, and a redrive of that letter sends the event again.
+// So does a signal that a completed run has not read. The topic's handler turns it into a dead letter, and a redrive
+// of that letter sends the event again.
 import type { Delivery } from '../../core/handler/delivery.js';
 import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
 import { describeReservedSignalName } from '../../core/records/engine-signals.js';
 import { decodeValue, isEncoded, isUnreadableData, type WorkflowCodec } from '../../core/records/workflow-codec.js';
-import type { InboxEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import type { UnreadSignal } from '../../core/records/workflow-journal.js';
+import type { InboxEvent, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { EventMessage } from '../events/event-message.js';
 import { givenIdOfSignal } from '../records/event-ids.js';
 import { decodeEvent } from '../records/inbox-item.js';
 import { shortHash } from '../values/run-values.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
+import { mustReachRun } from './late-signals.js';
 import { messageIdentityOf } from './trigger-events.js';
+
+const UNREAD_ID_PREFIX = 'unread/';
+
+export type UnreadEvent = EventMessage & { readonly eventId: string; readonly pulseworkExpiryId: string };
 
 /** Returns undefined for an event of the engine, and for an update, whose caller has had its timeout. */
 export function toExpiredEvent({ name: workflow, id }: WorkflowKey, stored: InboxEvent): EventMessage | undefined {
@@ -23,6 +30,19 @@ export function toExpiredEvent({ name: workflow, id }: WorkflowKey, stored: Inbo
   if (kind === 'cancel') return { ...address, kind, eventId };
   if (kind !== 'signal' || describeReservedSignalName(name) !== undefined) return undefined;
   return { ...address, kind, name, eventId: givenIdOfSignal(stored), payload };
+}
+
+/** Returns undefined if nobody needs to hear of the signal. */
+export function toUnreadEvent(
+  { name: workflow, id, seed }: WorkflowRecord,
+  signal: UnreadSignal,
+): UnreadEvent | undefined {
+  const { name, payload } = signal;
+  const pulseworkExpiryId = UNREAD_ID_PREFIX + shortHash([workflow, id, seed, signal.eventId]);
+  // The workflow remembers the original id, and would drop a redrive as a repeat.
+  const eventId = `${givenIdOfSignal(signal)}/unread`;
+  const event = { v: 1, id, kind: 'signal', name, eventId, payload, pulseworkExpiryId } as const;
+  return mustReachRun(event) ? event : undefined;
 }
 
 export function isExpiredEvent({ payload, properties }: Delivery<EventMessage>): boolean {
@@ -55,6 +75,11 @@ export async function rejectExpiredEvent(
   if ((await receipts.has(expiryId)) && !(await receipts.has(copyId))) return success();
   await receipts.add(copyId);
   await receipts.add(expiryId);
+  if (expiryId.startsWith(UNREAD_ID_PREFIX)) {
+    return poison(
+      `workflow ${describeKey({ name, id })} completed without reading this signal; act on it yourself, or redrive it to a later run`,
+    );
+  }
   const what = kind === 'cancel' ? 'cancellation' : 'signal';
   return poison(
     `workflow ${describeKey({ name, id })} did not start within 24 hours of this ${what}; start it, then redrive the message`,

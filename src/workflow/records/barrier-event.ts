@@ -8,22 +8,13 @@ import type { WorkflowEvent } from '../../ports/workflow-store.js';
 /** The time of a barrier that only wakes the workflow on the worker that receives it. It is not stored. */
 export const WAKE_UP_TIME = -1;
 
-/** One time for each class of timer, because a trigger that is behind may delay them for different lengths of time. */
-export interface TimerTimes {
-  /** Sleeps, and the timeouts of signal waits and conditions. */
-  readonly waitsMs: number;
-  /** The deadlines of scopes, and the timeouts of remote steps. */
-  readonly deadlinesMs: number;
-}
-
-/** @param deadlinesMs replaces `sentMs` for deadlines */
-export function createBarrierEvent(id: string, sentMs: number, unique: string, deadlinesMs?: number): EventMessage {
+export function createBarrierEvent(id: string, sentMs: number, unique: string): EventMessage {
   return {
     v: 1,
     id,
     kind: 'child-ended',
     eventId: BARRIER_EVENT_ID_PREFIX + unique,
-    payload: { run: 0, at: 0, sentMs, deadlinesMs },
+    payload: { run: 0, at: 0, sentMs },
   };
 }
 

@@ -33,21 +33,9 @@ const WORKFLOW_DEADLINE_SECONDS: Readonly<Record<string, number>> = {
   'reset/50': 10,
   'reset/80': 10,
   'down5/50': 45,
-  'down5/80': 300,
+  'down5/80': 45,
   'down30/50': 300,
 };
-
-/**
- * For two minutes after a store fault, each run and each child first waits for a barrier. In these cells, the slower runs
- * keep the backlog near the threshold for that long, so their deadline counts from the end of the barriers.
- */
-const CELLS_SLOWED_BY_BARRIERS: readonly string[] = [
-  'flow-children/reset/80/1',
-  'flow-children/reset/80/3',
-  'flow-children/down5/50/3',
-  'flow-effects/reset/80/3',
-];
-const BARRIER_SECONDS = 120;
 
 function lasting(durationSeconds: number, set: (fleet: LoadedFleet, isOn: boolean) => unknown): Fault {
   return async (fleet) => {
@@ -68,14 +56,9 @@ function cellsOf(setUpName: string, setUp: SetUp, workers: number): Cell[] {
   return Object.entries(FAULTS).flatMap(([faultName, fault]) =>
     [50, 80].map((percent) => {
       const name = `${setUpName}/${faultName}/${percent}/${workers}`;
-      const deadlineSeconds = setUp.kind === 'workflow' ? workflowDeadlineOf(name, faultName, percent) : undefined;
+      const deadlineSeconds =
+        setUp.kind === 'workflow' ? WORKFLOW_DEADLINE_SECONDS[`${faultName}/${percent}`] : undefined;
       return { name, setUp, fault, percent, workers, deadlineSeconds };
     }),
   );
-}
-
-function workflowDeadlineOf(cellName: string, faultName: string, percent: number): number | undefined {
-  const deadlineSeconds = WORKFLOW_DEADLINE_SECONDS[`${faultName}/${percent}`];
-  if (deadlineSeconds === undefined) return undefined;
-  return CELLS_SLOWED_BY_BARRIERS.includes(cellName) ? deadlineSeconds + BARRIER_SECONDS : deadlineSeconds;
 }

@@ -91,7 +91,8 @@ class Performance {
     const cancellations = this.#story.orders.map(async ({ id, type, cancelAtMs }) => {
       if (cancelAtMs === undefined) return;
       await sleep(clock, cancelAtMs);
-      await client.cancel(type, id).catch(ignoreRefusalAfterTimeout);
+      const cancel = () => client.cancel(type, id, { eventId: 'customer' }).then(() => true, isAnswer);
+      while (!(await cancel())) await sleep(clock, 1_000);
     });
     const cancelled = Promise.allSettled(cancellations);
 
@@ -194,4 +195,12 @@ class Performance {
     const lists = await Promise.all(WORKFLOW_TYPES.map((name) => this.#fleet.store.list({ name, limit: 1_000 })));
     return lists.flat();
   }
+}
+
+/** A customer repeats a cancellation that a database outage has rejected. */
+function isAnswer(error: unknown): boolean {
+  // The client may be that of another release, with its own error classes.
+  if (String((error as { code?: unknown }).code).startsWith('STORE_')) return false;
+  ignoreRefusalAfterTimeout(error);
+  return true;
 }

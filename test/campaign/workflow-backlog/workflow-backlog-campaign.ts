@@ -6,6 +6,7 @@ import { defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { z } from 'zod';
 import type { Campaign } from '../campaign.js';
 import { restartBehindBacklog } from './restart-behind-backlog.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const DRAIN_MS = minutes(4);
 const EVENTS_PER_TIMER = 100;
@@ -75,8 +76,11 @@ export async function checkTimersBehindBacklog(customers: number, eventsEach: nu
     for (const id of ids) await api.start(trial, { id, input: null });
     await fleet.advanceBy(seconds(10));
     const reconnect = fleet.isolateDatabase();
-    for (let round = 0; round < eventsEach; round++) for (const id of ids) await api.signal(trial, id, 'viewed');
-    for (const id of ids) if (!stays(id)) await api.cancel(trial, id);
+    const publisher = publishingClient(fleet.broker);
+    for (let round = 0; round < eventsEach; round++) {
+      for (const id of ids) await publisher.signal('trial', id, 'viewed', null, { requireRunning: false });
+    }
+    for (const id of ids) if (!stays(id)) await publisher.cancel('trial', id);
     await fleet.advanceBy(minutes(1));
     reconnect();
     await fleet.advanceBy(DRAIN_MS + minutes(2));

@@ -8,6 +8,7 @@ import type { Seen } from './office.js';
 import { happeningsOf, type CrashProgram } from './program.js';
 import type { Story } from './story.js';
 import { STORIES } from './stories.js';
+import { unreadSignals } from '../../../src/workflow/rerun/run-origin.js';
 
 /** What did not hold, a sentence each. */
 export function violationsOf(program: CrashProgram, seen: Seen): readonly string[] {
@@ -17,13 +18,18 @@ export function violationsOf(program: CrashProgram, seen: Seen): readonly string
   return [
     ...seen.violations,
     ...missing.map((id) => `workflow ${id} was started and is not there`),
-    ...(seen.deadLetters > 0 ? ['an event has become a dead letter'] : []),
+    ...(seen.deadLetters > countUnreadSignals(seen) ? ['an event has become a dead letter'] : []),
     ...(seen.backlog > 0 ? [`${seen.backlog} events are not acknowledged`] : []),
     ...seen.workflows.flatMap((workflow) => endProblems(program, story, workflow)),
     ...seen.workflows.flatMap((workflow) => undoneProblems(story, workflow, seen)),
     ...effectProblems(seen),
     ...messageProblems(story, seen),
   ];
+}
+
+/** The signals that completed runs have left. Each may be a dead letter. */
+function countUnreadSignals({ workflows }: Seen): number {
+  return workflows.filter(({ record }) => record.status === 'completed').flatMap(unreadSignals).length;
 }
 
 /** Every workflow ends, as it may, with the right result. */

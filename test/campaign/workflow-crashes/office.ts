@@ -19,7 +19,7 @@ import {
 } from '../../../src/workflow/base/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
 import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
-import { recordNameOf } from '../../../src/workflow/records/record-kinds.js';
+import { recordKindOf, recordNameOf } from '../../../src/workflow/records/record-kinds.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { scattered } from '../../support/seeded.js';
 import { Ledger, type Effect } from './ledger.js';
@@ -203,7 +203,7 @@ export class Office implements WorkerPlace {
     // The engine notes the cancellation of a failed run in a record beside it.
     const isNote = ({ name, id }: WorkflowKey): boolean =>
       stored.some((run) => run.status === 'failed' && run.id === id && recordNameOf('forks', run.name) === name);
-    const records = stored.filter((record) => !isNote(record));
+    const records = stored.filter((record) => !isNote(record) && recordKindOf(record) !== 'seedSecret');
     const workflows = await Promise.all(records.map((key) => withPayloadCodec(this.#kept, this.#codec).read(key)));
     const isThere = (name: string): boolean => this.broker.topics().includes(this.broker.fullName(name));
     const messages =

@@ -14,6 +14,7 @@ import { generateProgram, type IdentityProgram, type Operation } from './identit
 import { COMPENSATION_MS, Money, SIGNAL_NAMES, TIMEOUT_MS } from './identity-workflows.js';
 import { IdentityWorld } from './identity-world.js';
 
+const OUTAGE_MS = 50;
 const NAME = 'account';
 const MAX_CLOSING_ROUNDS = 40;
 
@@ -224,7 +225,10 @@ class Caller {
   async #duringOutage<T>({ outage }: Operation, call: () => Promise<T>): Promise<T | undefined> {
     this.#world.outage = outage;
     this.#mayHaveCopyOnTopic ||= outage === 'unanswered';
+    // Only a start is published meanwhile. Any other call waits for the end of the outage.
+    const ending = this.#world.clock.setTimer(OUTAGE_MS, () => (this.#world.outage = undefined));
     const result = await this.#world.settled(unlessRefused(call()));
+    ending.cancel();
     this.#world.outage = undefined;
     return result;
   }

@@ -65,20 +65,27 @@ test.each([
 );
 
 test.each([
-  [0, 'yes', 'repeated'],
-  [3, 'expired', 'gone'],
-])('an answer in minute %i of a store outage that outlasts the timeout gives "%s"', async (minute, ...expected) => {
-  const { fleet, token, byToken, result } = await waiting();
+  [0, 'yes'],
+  [3, 'expired'],
+])('an event in minute %i of a store outage that outlasts the timeout gives "%s"', async (minute, expected) => {
+  const { fleet, byKey, result } = await waiting();
   const end = fleet.isolateDatabase();
   await fleet.advanceBy(minutes(minute));
-  expect([await byToken(token.slice(0, -6) + 'forged', 'no'), await byToken()]).toEqual([
-    'CALL_TIMED_OUT',
-    'CALL_TIMED_OUT',
-  ]);
+  await byKey();
   await fleet.advanceBy(minutes(3));
   end();
   await fleet.advanceBy(minutes(2));
-  expect([await result(), await byToken()]).toEqual(expected);
+  expect(await result()).toBe(expected);
+});
+
+test('an answer by token is rejected in a long store outage, and does not count', async () => {
+  const { fleet, byToken, result } = await waiting();
+  const end = fleet.isolateDatabase();
+  expect(await byToken()).toBe('STORE_FAILED');
+  await fleet.advanceBy(minutes(3));
+  end();
+  await fleet.advanceBy(minutes(2));
+  expect([await result(), await byToken()]).toEqual(['expired', 'gone']);
 });
 
 test.each<[string, Run]>([
@@ -119,6 +126,7 @@ test('only the early events that nothing has read leave a dead letter or a warni
   await fleet.advanceBy(days(6) + hours(2));
   const letters = fleet.deadLetters(workflowEvents('job')).map(({ reason }) => reason);
   expect(letters.toSorted()).toEqual([
+    expect.stringMatching(/in time.* completed without reading this signal/),
     expect.stringMatching(/never.* of this cancellation/),
     expect.stringMatching(/never.* of this signal/),
     expect.stringMatching(/too late.* of this signal/),

@@ -45,17 +45,20 @@ describe('an order that waits for a payment from a trigger', () => {
     },
   );
 
-  it('reports a hold, and still meets the deadline of a scope', async () => {
+  it('reports a hold, which also delays the deadline of a scope', async () => {
     const fleet = await placeOrders((flow) =>
       flow.scope('pay', () => awaitPayment(flow), { timeoutMs: minutes(7) }).catch(() => 'deadline'),
     );
     triggerOf(fleet).pause();
     await fleet.advanceBy(minutes(7));
 
-    expect(await outcomesOf(fleet)).toEqual(ORDERS.map(() => 'deadline'));
+    expect(await outcomesOf(fleet)).toEqual(ORDERS.map(() => 'running'));
     expect(fleet.logs.find(({ message }) => message.includes('timeouts are held'))?.fields).toMatchObject({
       reason: 'paused',
     });
+    triggerOf(fleet).resume();
+    await fleet.advanceBy(minutes(1));
+    expect(await outcomesOf(fleet)).toEqual(ORDERS.map(() => 'unpaid'));
   });
 
   it('shows a long hold as a stall until the trigger resumes', async () => {

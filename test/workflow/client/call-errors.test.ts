@@ -149,13 +149,13 @@ it('a pause is rejected if the workflow ends during the call', async () => {
   expect(await outcomeOf(workflows.pause('main', 'a'))).toContain('has already ended');
 });
 
-it('a signal that requires a running workflow is rejected during an outage if the workflow had ended', async () => {
+it('a signal that requires a running workflow fails during an outage, because only its write finds a repeat', async () => {
   const { store, workflows, start, outcomeOf } = await oneWorker([waiter]);
   await outcomeOf((await start('main', 'a')).signal('go', 1));
   store.append = storeIsDown;
 
   expect(await outcomeOf(workflows.signal('main', 'a', 'go', 2, { requireRunning: true }))).toContain(
-    'has already ended',
+    'the database is down',
   );
 });
 

@@ -11,6 +11,7 @@ import {
 } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { isInternalRecord } from '../../../src/workflow/records/record-kinds.js';
 
 const before = defineWorkflow({
   name: 'job',
@@ -48,7 +49,10 @@ class Deploy {
 
   async ends(): Promise<readonly unknown[]> {
     const records = await this.store.list({ limit: 100 });
-    return records.map(({ id, version, status }) => `${id} ${version} ${status}`).toSorted();
+    return records
+      .filter((record) => !isInternalRecord(record))
+      .map(({ id, version, status }) => `${id} ${version} ${status}`)
+      .toSorted();
   }
 
   async pass<T>(work: Promise<T>, ms = seconds(30)): Promise<T> {

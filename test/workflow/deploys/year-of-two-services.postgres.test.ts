@@ -168,7 +168,9 @@ async function liveThroughAYear(database: SharedDatabase): Promise<void> {
         'pulsework/presence/thumbnails presence',
         'pulsework/schedule/payments-report rare',
         'pulsework/schedule/thumbnails-report rare',
+        'pulsework/seeds/payments secret',
         'pulsework/seeds/payments-report secret',
+        'pulsework/seeds/thumbnails secret',
         'pulsework/seeds/thumbnails-report secret',
       ]);
     } finally {

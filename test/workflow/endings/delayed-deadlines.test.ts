@@ -4,6 +4,7 @@ import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../../stories/support/story.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 type Code = (flow: ExtendedFlow) => Promise<unknown>;
 interface Options {
@@ -82,7 +83,7 @@ describe.each<[string, Code, Options]>([
     const reconnect = away === 'store' ? fleet.isolateDatabase() : undefined;
     if (away === 'workers') await fleet.scale(0);
     await fleet.advanceBy(minutes(minute - 6));
-    await api.signal('booking', 'a', 'paid');
+    await (away === 'store' ? publishingClient(fleet.broker) : api).signal('booking', 'a', 'paid');
     await fleet.advanceBy(minutes(12 - minute));
     reconnect?.();
     await fleet.scale(1);

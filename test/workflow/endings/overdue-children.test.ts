@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Runs } from '../../../src/workflow/records/runs.js';
 import { running, startFleet } from '../../stories/support/story.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 type Code = (flow: ExtendedFlow) => Promise<unknown>;
 
@@ -28,11 +29,12 @@ async function deploy(run: Code, wait: Code = (flow) => flow.sleep('trial', minu
   const api = await fleet.connectClient([account, trial]);
   await api.start('account', { id: 'a', input: null });
   await fleet.advanceBy(seconds(10));
-  async function outage(of: string, call: () => unknown = () => api.cancel('account', 'a')) {
+  type Caller = Pick<ReturnType<typeof publishingClient>, 'cancel' | 'signal'>;
+  async function outage(of: string, call = (caller: Caller): unknown => caller.cancel('account', 'a')) {
     if (of === 'workers') await fleet.scale(0);
     const reconnect = of === 'store' ? fleet.isolateDatabase() : undefined;
     await fleet.advanceBy(seconds(30));
-    await call();
+    await call(of === 'store' ? publishingClient(fleet.broker) : api);
     await fleet.advanceBy(minutes(2));
     if (reconnect === undefined) await fleet.scale(1);
     else reconnect();
@@ -71,9 +73,9 @@ describe.each(['workers', 'store'])('after an outage of the %s', (of) => {
         (flow) => flow.scope('bill', () => flow.child('trial', null, { id: 't' }), { onCancel }),
         wait,
       );
-      await outage(of, async () => {
-        await api.cancel('account', 'a');
-        if (work === 'signal') await api.signal('trial', 't', 'approved');
+      await outage(of, async (caller) => {
+        await caller.cancel('account', 'a');
+        if (work === 'signal') await caller.signal('trial', 't', 'approved');
       });
       if (onCancel === 'finish') await fleet.advanceBy(minutes(1));
       expect(charged).toEqual(expected);

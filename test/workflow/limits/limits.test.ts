@@ -135,6 +135,7 @@ async function writtenRecords(limits: WorkflowLimits<string> | undefined): Promi
   const spies = [vi.spyOn(store, 'start'), vi.spyOn(store, 'append'), vi.spyOn(store, 'write')];
   const definition = defineWorkflow({ name: 'job', version: 1, input: z.string(), limits, run: async () => 'done' });
   await using kit = await testRuntime({ workflows: { store, definitions: [definition] }, workflowStore: store });
+  for (const spy of spies) spy.mockClear();
   await kit.workflows.start(definition, { id: 'a', input: 'a' });
   await kit.advanceBy(minutes(11));
   expect(await store.get({ name: 'job', id: 'a' })).toMatchObject({ status: 'completed' });

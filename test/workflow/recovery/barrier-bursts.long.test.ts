@@ -39,9 +39,9 @@ it('each of 22,000 waits keeps its one barrier, and the oldest are forgotten onc
   for (let round = 0; round < 2; round++) expect(await countWaiting(JOBS)).toBe(JOBS.length);
   expect(barrierCount).toBe(JOBS.length);
 
-  for (const key of JOBS) await calls.onBarrier(key, key.id);
+  for (const key of JOBS) calls.onBarrier(key, key.id);
   expect(await countWaiting(JOBS)).toBe(0);
 
   await countWaiting(JOBS.slice(0, 1_000).map(({ id }) => ({ name: 'other', id })));
-  expect(JOBS.filter((key) => calls.mayExistFor(key))).toEqual(JOBS.slice(0, 3_000));
+  expect(JOBS.filter((key) => calls.mayExistFor(key, { createdMs: -1 }))).toEqual(JOBS.slice(0, 3_000));
 });

@@ -8,6 +8,7 @@ import { checkTimersBehindBacklog } from '../../campaign/workflow-backlog/workfl
 import { running, startFleet } from '../../stories/support/story.js';
 import { sampleSize } from '../../support/sample.js';
 import { scattered } from '../../support/seeded.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const CALLS = ['signal', 'signal', 'signal', 'update', 'start', 'replace', 'replace', 'cancel', 'terminate'] as const;
 const SEEDS = Array.from({ length: sampleSize(2, 20) }, (_, index) => index + 1);
@@ -49,11 +50,13 @@ describe.each([
     });
     const fleet = await startFleet({ ...running(list), status: false }, { workers: 2 });
     const clients = [await fleet.connectClient([list]), await fleet.connectClient([list]), fleet.workflows];
-    const models = ['a', 'b', 'c', 'd'].map((id) => ({ id, model: new Model() }));
+    const models = ['a', 'b', 'c', 'd'].map((id, index) => ({ id, model: new Model(), owner: clients[index % 3]! }));
     let count = 0;
     let isStoreDown = false;
 
-    async function makeCall(client = pick(clients), call = pick(CALLS), { id, model } = pick(models)) {
+    async function makeCall(call = pick(CALLS), { id, model, owner } = pick(models)) {
+      // Only the process that has published a start keeps its later calls behind it.
+      const client = isolate === 'isolateDatabase' ? owner : pick(clients);
       const value = ++count;
       const calls = {
         start: () => client.start(list, { id, input: value }),
@@ -69,18 +72,17 @@ describe.each([
       );
       if (code === undefined) model.apply(call, value);
       const updateCode = model.current === undefined ? 'ILLEGAL_STATE' : undefined;
-      // A stopped run accepts signals until it has ended, and so does the event topic.
-      const mayBeLate = call === 'signal' && model.current === undefined && !isStoreDown;
-      if (call === 'update') expect(code).toBe(isStoreDown ? 'STORE_FAILED' : updateCode);
+      // A stopped run accepts signals until it has ended.
+      const mayBeLate = call === 'signal' && model.current === undefined;
+      if (isStoreDown) expect(code).toBe(call === 'start' || call === 'replace' ? undefined : 'STORE_FAILED');
+      else if (call === 'update') expect(code).toBe(updateCode);
       else expect(mayBeLate ? [undefined, 'ILLEGAL_STATE'] : [undefined]).toContain(code);
       await fleet.advanceBy(Math.floor(random() * 400));
     }
 
-    for (const each of models) await makeCall(undefined, 'start', each);
+    for (const each of models) await makeCall('start', each);
     const reconnect = fleet[isolate]();
     isStoreDown = isolate === 'isolateDatabase';
-    // Only a process that has seen the outage knows that calls may be queued.
-    for (const client of clients) await makeCall(client, 'signal');
     await fleet.advanceBy(Math.floor(random() * maxIdleMs));
     for (let i = 0; i < 12; i++) await makeCall();
     reconnect();
@@ -134,7 +136,7 @@ describe('a workflow that charges after 10 seconds', () => {
     );
     const reconnect = fleet.isolateDatabase();
     await fleet.advanceBy(500);
-    await api.cancel('trial', 'a');
+    await publishingClient(fleet.broker).cancel('trial', 'a');
     await fleet.advanceBy(8_400);
     reconnect();
     await fleet.advanceBy(seconds(5));
@@ -153,21 +155,17 @@ describe('a workflow that charges after 10 seconds', () => {
     expect(charged).toEqual(['a']);
   });
 
-  it('delays calls by 10 seconds in total if no worker reads the topic', async () => {
+  it('takes calls at once after the outage, although no worker reads the topic', async () => {
     const { fleet, api, store } = await startTrial();
     await fleet.scale(0);
     const reconnect = fleet.isolateDatabase();
-    await api.signal('trial', 'a', 'first');
+    await expect(api.signal('trial', 'a', 'first')).rejects.toMatchObject({ code: 'STORE_FAILED' });
     reconnect();
     const startMs = fleet.clock.now();
     for (const name of ['second', 'third']) await api.signal('trial', 'a', name);
 
-    expect(Math.round((fleet.clock.now() - startMs) / seconds(1))).toBe(10);
-    expect((await store.inbox({ name: 'trial', id: 'a' }, 0)).map(({ name }) => name)).toEqual([
-      'first',
-      'second',
-      'third',
-    ]);
+    expect(fleet.clock.now()).toBe(startMs);
+    expect((await store.inbox({ name: 'trial', id: 'a' }, 0)).map(({ name }) => name)).toEqual(['second', 'third']);
   });
 
   it('needs no barrier after a rejected write, or long after an outage', async () => {

@@ -9,6 +9,7 @@ import { sleep } from '../../../src/core/base/waits.js';
 import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
 import { define, withOutage } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 let clock: FakeClock;
 let broker: EmbeddedBroker;
@@ -98,7 +99,7 @@ it.each([
   await clock.advanceBy(dueMs - 100 - clock.now());
 
   const transaction = hasTransaction ? await openTransactionOnTopic() : undefined;
-  await settle(Promise.all(ids.map((id) => client.workflows.cancel(trial, id))));
+  await settle(Promise.all(ids.map((id) => publishingClient(broker).cancel('trial', id))));
   expect(clock.now()).toBeLessThan(dueMs);
   await clock.advanceBy(seconds(15));
   late.isDown = false;
@@ -133,7 +134,7 @@ it('a cancellation goes before the result of a last step, while new runs overtak
   await clock.advanceBy(seconds(1));
   await cutOff('order', [early, late, client]);
 
-  await settle(Promise.all(ids.map((id) => client.workflows.cancel(order, id))));
+  await settle(Promise.all(ids.map((id) => publishingClient(broker).cancel('order', id))));
   await clock.advanceBy(seconds(2));
   early.isDown = false;
   client.isDown = false;
@@ -177,7 +178,7 @@ it.each([4_300, 4_500, 4_700])(
     await clock.advanceBy(seconds(1));
     await cutOff('trial', [early, late, client]);
 
-    await settle(Promise.all(ids.map((id) => client.workflows.cancel(trial, id))));
+    await settle(Promise.all(ids.map((id) => publishingClient(broker).cancel('trial', id))));
     await clock.advanceBy(seconds(2));
     early.isDown = false;
     client.isDown = false;

@@ -15,6 +15,7 @@ import {
   type Effect,
   type Program,
 } from './downtime-programs.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const SEED = 1;
 const PROGRAM_COUNT = sampleSize(12, 60);
@@ -60,16 +61,19 @@ async function runPrograms(downtime: keyof typeof DOWNTIMES) {
   function send({ waits }: Program, { kind, id, name }: Call): Promise<unknown> {
     if (kind === 'start') return api.start(workflow, { id, input: { waits } });
     if (kind === 'replace') return api.start(workflow, { id, input: { waits: [] }, ifRunning: 'replace' });
-    if (kind === 'cancel') return api.cancel(workflow, id);
-    if (kind === 'signal') return api.signal(workflow, id, name, true, { requireRunning: false });
+    const isStoreDown = downtime.startsWith('the store') && now() >= FROM_MS && !hasEnded;
+    const caller = isStoreDown ? publishingClient(fleet.broker) : api;
+    if (kind === 'cancel') return caller.cancel(workflow.name, id);
+    if (kind === 'signal') return caller.signal(workflow.name, id, name, true, { requireRunning: false });
     return fleet.publish(calls, { kind, id, name }, { key: id });
   }
 
   let end: () => unknown;
+  let hasEnded = false;
   const timetable = [
     ...programs.flatMap((program) => program.calls.map((call) => ({ ...call, act: () => send(program, call) }))),
     { atMs: FROM_MS, act: async () => (end = await DOWNTIMES[downtime](fleet)) },
-    { atMs: TO_MS, act: () => end() },
+    { atMs: TO_MS, act: () => ((hasEnded = true), end()) },
   ];
   for (const { atMs, act } of timetable.toSorted((a, b) => a.atMs - b.atMs)) {
     await fleet.advanceBy(Math.max(0, atMs - now()));

@@ -23,6 +23,7 @@ import {
   type Code,
   type Tools,
 } from '../../support/workflow/timed-run.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const timeoutMs = minutes(10);
 
@@ -122,8 +123,18 @@ describe.each([false, true])('with strict: %s, a step ends during a store outage
 
   it.each<[string, Action, string, string[]]>([
     ['nothing', ignore, 'completed in minute 1', ['pack', 'ship']],
-    ['a cancellation', cancel, 'cancelled in minute 1', ['pack']],
-    ['a termination', terminate, 'terminated in minute 1', ['pack']],
+    [
+      'a cancellation',
+      ({ fleet, handle }) => publishingClient(fleet.broker).cancel(handle.name, handle.id),
+      'cancelled in minute 1',
+      ['pack'],
+    ],
+    [
+      'a termination',
+      ({ fleet, handle }) => publishingClient(fleet.broker).terminate(handle.name, handle.id),
+      'terminated in minute 1',
+      ['pack'],
+    ],
   ])('and %s from the outage goes before the next step', async (_, call, ending, steps) => {
     const duringOutage: Action = async (played) => {
       const end = played.fleet.isolateDatabase();

@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { define, gate, publishEvent, withOutage } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { inVirtualTime } from '../../support/workflow/virtual-fleet.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const order = define('order', async (flow) => (await flow.signal('go', { timeoutMs: minutes(1) })) ?? 'refunded');
 const START = { id: 'a', input: 0 };
@@ -26,13 +27,16 @@ inVirtualTime('a signal published while no worker runs wins against its timeout'
   expect(await workflows.handle(order, 'a').describe()).toMatchObject({ result: 'shipped' });
 });
 
-inVirtualTime('a signal sent while the store is down wins against its timeout', async (fleet) => {
+inVirtualTime('a signal that is published while the store is down wins against its timeout', async (fleet) => {
   const outage = withOutage(fleet.newStore());
   const workflows = await fleet.worker([order], { store: outage.store });
   const handle = await workflows.start(order, START);
   await fleet.advanceBy(seconds(1));
   outage.isDown = true;
-  await Promise.all([handle.signal('go', 'shipped'), fleet.advanceBy(minutes(20))]);
+  await Promise.all([
+    publishingClient(fleet.broker).signal(KEY.name, KEY.id, 'go', 'shipped'),
+    fleet.advanceBy(minutes(20)),
+  ]);
   outage.isDown = false;
   await fleet.advanceBy(minutes(2));
 

@@ -1,4 +1,4 @@
-// A process that has seen a store outage reads a run only after the calls that other processes queued meanwhile.
+// A signal that has waited for the store is visible to every process as soon as its call resolves.
 import { Runtime, seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
@@ -22,7 +22,7 @@ const order = defineWorkflow({
   },
 });
 
-it('a query of a run sees the signal that another process queued during an outage', async () => {
+it('a query of a run sees the signal that another process has sent during an outage', async () => {
   const clock = new FakeClock();
   const broker = new EmbeddedBroker({ clock });
   const store = memoryWorkflowStore();
@@ -40,10 +40,12 @@ it('a query of a run sees the signal that another process queued during an outag
 
   const failingCalls = (['get', 'append'] as const).map((name) => vi.spyOn(store, name));
   for (const call of failingCalls) call.mockImplementation(storeIsDown);
-  await within(seconds(1), caller.signal(order, 'a', 'paid', 4_200));
+  const signalling = caller.signal(order, 'a', 'paid', 4_200);
+  await clock.advanceBy(seconds(1));
   await expect(handle.describe()).rejects.toMatchObject({ code: 'STORE_UNREACHABLE' });
   for (const call of failingCalls) call.mockRestore();
   expect(await store.inbox({ name: 'order', id: 'a' }, 0)).toEqual([]);
+  await within(seconds(1), signalling);
 
   expect(await within(seconds(10), handle.query('payments'))).toEqual([4_200]);
 });

@@ -172,8 +172,8 @@ describe("another service's start", () => {
   it.each([
     { name: 'keeps its keys with a cause, if the backup has an earlier one', earlier: 'first', cause: 'c', charges: 1 },
     { name: 'keeps its keys with a cause, if the workflow has a start trigger', triggers, cause: 'c', charges: 1 },
-    { name: 'gets new keys if the backup has neither', cause: 'c', charges: 2 },
-    { name: 'gets new keys without a cause', earlier: 'first', charges: 2 },
+    { name: 'keeps its keys with a cause, if the backup has neither', cause: 'c', charges: 1 },
+    { name: 'keeps its keys without a cause', charges: 1 },
     { name: 'keeps its keys with a cause of null, and causes a warning', cause: null, charges: 1, warns: true },
     { name: 'keeps its keys with an empty cause, and causes a warning', cause: '', charges: 1, warns: true },
   ])('$name', async ({ earlier, triggers: own = [], cause, charges, warns = false }) => {

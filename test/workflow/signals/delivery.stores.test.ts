@@ -37,9 +37,10 @@ inVirtualTime('signals keep their order across a store outage', async (fleet) =>
   const workflows = await fleet.worker([cart], { store: outage.store });
   outage.isDown = true;
   const handle = await workflows.start(cart, { id: 'a', input: 0 });
-  await handle.signal('add', 1);
+  const first = handle.signal('add', 1);
+  await fleet.advanceBy(1_000);
   outage.isDown = false;
-  const answer = handle.signal('add', 2).then(() => handle.query('items'));
+  const answer = Promise.all([first, handle.signal('add', 2)]).then(() => handle.query('items'));
   await fleet.advanceBy(5_000);
 
   expect(await answer).toEqual([1, 2]);

@@ -7,6 +7,7 @@ import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 
+const DEAD_LETTER = expect.stringContaining('dead');
 const UNREAD = 'workflow ended with signals that it did not read';
 const drain = define('main', async (flow) => {
   const items: unknown[] = [];
@@ -36,11 +37,11 @@ inVirtualTime('a signal that arrives during the last write wins against its time
   expect(fleet.logs).toEqual([]);
 });
 
-inVirtualTime('signals that nothing reads are logged and do not keep the workflow alive', async (fleet) => {
+inVirtualTime('signals that nothing reads become dead letters, and do not keep the workflow alive', async (fleet) => {
   const handle = await signalledAtEnd(fleet, drain, 'other', Infinity);
 
   expect(await handle.describe()).toMatchObject({ status: 'completed', result: [] });
-  expect(fleet.logs).toEqual([UNREAD]);
+  expect(fleet.logs).toEqual([UNREAD, ...Array(4).fill(DEAD_LETTER)]);
 });
 
 inVirtualTime('a signal during the last write does not repeat the step that followed a timeout', async (fleet) => {
@@ -50,7 +51,7 @@ inVirtualTime('a signal during the last write does not repeat the step that foll
   );
   const handle = await signalledAtEnd(fleet, digest, 'item', 1);
 
-  expect([(await handle.describe())?.result, mails, fleet.logs]).toEqual([1, 1, [UNREAD]]);
+  expect([(await handle.describe())?.result, mails, fleet.logs]).toEqual([1, 1, [UNREAD, DEAD_LETTER]]);
 });
 
 inVirtualTime('a retry receives the signal that arrived during the write of the failure', async (fleet) => {

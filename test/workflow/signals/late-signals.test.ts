@@ -5,6 +5,7 @@ import { testFleet } from 'pulsework/testing';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { define } from '../../support/workflow/fleet-tools.js';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const events = topic('pulsework-workflow-order');
 const order = define('order', async (flow) => {
@@ -45,7 +46,7 @@ describe('during a store outage', () => {
   async function signalDuringOutage(options: object) {
     const ended = await afterEnd('card');
     const reconnect = ended.fleet.isolateDatabase();
-    await ended.fleet.workflows.signal(order, 'A', 'paid', 'late', options);
+    await publishingClient(ended.fleet.broker).signal('order', 'A', 'paid', 'late', options);
     reconnect();
     return ended;
   }
@@ -85,6 +86,7 @@ describe('during a store outage', () => {
 
   it('a late signal reaches the next run under its id only by a redrive', async () => {
     const { fleet, start } = await signalDuringOutage({});
+    await fleet.advanceBy(minutes(1));
     await fleet.workflows.delete(order, 'A');
     const next = await start();
     await fleet.advanceBy(minutes(5));

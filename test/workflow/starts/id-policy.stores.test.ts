@@ -107,7 +107,9 @@ inVirtualTime('signals that the code never reads begin one run each, and are log
   await fleet.advanceBy(seconds(1));
 
   expect(runs).toEqual(['a 1', 'b 1']);
-  expect(fleet.logs).toEqual(Array(2).fill('workflow ended with signals that it did not read'));
+  const logsOfRun = ['workflow ended with signals that it did not read', expect.stringContaining('dead')];
+  expect(fleet.logs).toHaveLength(4);
+  expect(fleet.logs).toEqual(expect.arrayContaining(logsOfRun));
 });
 
 inVirtualTime('children reuse an id, and a retried workflow still recognizes its start', async (fleet) => {

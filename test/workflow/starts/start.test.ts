@@ -4,6 +4,7 @@ import { testFleet, testWorkflow } from 'pulsework/testing';
 import { Workflow, Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { publishingClient } from '../../support/workflow/published-calls.js';
 
 const input = z.object({ n: z.number() });
 const Job = defineWorkflow({
@@ -152,7 +153,7 @@ it('workflow events sent during a store outage are applied afterwards in order',
   await using test = await testWorkflow(Job);
   const ends = test.isolateStore();
   await test.start(Job, START);
-  await test.signal(Job, '1', 'more', 41);
+  await publishingClient(test.broker).signal('job', '1', 'more', 41);
   await test.advanceBy(minutes(5));
   ends();
   await test.advanceBy(minutes(2));

@@ -55,7 +55,7 @@ async function openStore(fleet: VirtualFleet): Promise<WorkflowStore> {
 
 /** Leaves out the namespaces, which a store in memory does not record. */
 async function recordsIn(store: WorkflowStore) {
-  return (await store.list({ limit: 5_000 })).filter(({ name }) => !name.startsWith('pulsework/namespaces/'));
+  return (await store.list({ limit: 5_000 })).filter(({ name }) => !/^pulsework\/(namespaces|seeds)\//.test(name));
 }
 
 async function namesIn(store: WorkflowStore): Promise<string[]> {
@@ -107,11 +107,7 @@ inVirtualTime('a schedule that is set while a worker deletes its record survives
 
   expect(racing.size).toBe(0);
   expect((await schedules.list()).map(({ id }) => id).sort()).toEqual(['delete', 'write']);
-  expect(await namesIn(inner)).toEqual([
-    'pulsework/schedule/payment',
-    'pulsework/schedule/payment',
-    'pulsework/seeds/payment',
-  ]);
+  expect(await namesIn(inner)).toEqual(['pulsework/schedule/payment', 'pulsework/schedule/payment']);
 });
 
 inVirtualTime('an unused controller of 1.0.0 is deleted', async (fleet) => {

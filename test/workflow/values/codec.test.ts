@@ -66,7 +66,7 @@ it.each([
     await using test = await testWorkflow(collect, { workflowCodec: testCodec('k1') });
     await test.start(collect, { id: 'a', input: 'first' });
     const restore = test.isolateStore();
-    await test.signal(collect, 'a', 'add', 'on the topic');
+    await test.start(collect, { id: 'c', input: 'on the topic' });
     test.kill();
     restore();
 
@@ -79,8 +79,9 @@ it.each([
     expect((await test.workflows.list()).map(({ id }) => id)).toEqual(['a', 'b']);
 
     await test.restart(collect, { workflowCodec: testCodec('k1', 'k2') });
-    for (const part of [2, 3]) await test.signal(collect, 'a', 'add', part);
-    expect(await test.result(collect, 'a')).toEqual(['first', 'on the topic', 2, 3]);
+    for (const id of ['a', 'c']) for (const part of [1, 2, 3]) await test.signal(collect, id, 'add', part);
+    expect(await test.result(collect, 'a')).toEqual(['first', 1, 2, 3]);
+    expect(await test.result(collect, 'c')).toEqual(['on the topic', 1, 2, 3]);
     expect(await test.deadLetters(collect)).toEqual([]);
   },
 );

@@ -204,6 +204,11 @@ export class WireSubscription extends ExtendedSubscription {
     return new Map(await Promise.all(consumers.map(async (one) => [one.topic, await one.fetchLastMessage()] as const)));
   }
 
+  /** A consumer of a scalable topic may have only some of its segments. @internal */
+  async fetchPositions(): Promise<ReadonlyMap<string, LastMessageIdResponse> | undefined> {
+    return this.#isScalable ? undefined : this.lastMessages();
+  }
+
   /** The unacknowledged entries across all consumers, as of the last poll. The first call starts the polling. */
   backlog(): number | undefined {
     return this.#backlogPoller.readCachedBacklog();

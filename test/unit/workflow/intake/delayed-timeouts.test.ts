@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { hours, minutes, seconds } from '../../../../src/index.js';
 import { FakeClock } from '../../../../src/testing.js';
 import { DelayedTimeouts } from '../../../../src/workflow/intake/delayed-timeouts.js';
-import { writeLags } from '../../../../src/workflow/intake/shared-lags.js';
+import { SharedLags } from '../../../../src/workflow/intake/shared-lags.js';
 import { TroubleMonitor } from '../../../../src/workflow/reporting/trouble-monitor.js';
 import { problemLog } from '../../../support/problem-log.js';
 import { memoryRecords, storeIsDown } from '../../../support/workflow/memory-records.js';
@@ -17,17 +17,16 @@ async function behindFor(lagMs: number) {
   const trouble = new TroubleMonitor(clock, IGNORED_STALLS);
   const onTimeoutsHeld = vi.spyOn(trouble, 'onTimeoutsHeld');
   const released: string[] = [];
-  const deps = { records, clock, logger, trouble, versions: () => [], owner: 'me' };
+  const deps = { records, clock, logger, trouble, versions: () => [], owner: 'me', scanIntervalMs: seconds(5) };
   const timeouts = new DelayedTimeouts('job', deps, (id) => void released.push(id));
   onTestFinished(() => timeouts.close());
   timeouts.lag.start();
   await clock.advanceBy(seconds(2));
   const nowMs = clock.now();
   const lag = { reason: 'paused', publishedMs: 0, sinceMs: nowMs - lagMs, expiresAtMs: nowMs + hours(1) } as const;
-  await writeLags(records, { workflow: 'job', owner: 'other', nowMs }, [lag]);
+  await new SharedLags(records, 'job', 'other').write([lag], (others) => others);
   const check = () => {
-    timeouts.request('wait', { waitsMs: nowMs, deadlinesMs: Infinity });
-    timeouts.request('deadline', { waitsMs: Infinity, deadlinesMs: nowMs });
+    timeouts.request('wait', nowMs);
     return clock.advanceBy(0);
   };
   const warnings = () => problems().match(/timeouts are held/g)?.length ?? 0;
@@ -37,17 +36,25 @@ async function behindFor(lagMs: number) {
 it.each([
   ['under 10 s holds all timeouts without a warning', seconds(10) - 1, [], 0, 0],
   ['10 s causes a warning', seconds(10), [], 1, 0],
-  ['under a minute releases no deadline', minutes(1) - 1, [], 1, 0],
-  ['a minute releases the deadlines', minutes(1), ['deadline'], 1, 0],
-  ['under 10 minutes is no stall', minutes(10) - 1, ['deadline'], 1, 0],
-  ['10 minutes is a stall', minutes(10), ['deadline'], 1, 1],
-  ['under a day still holds the waits', hours(24) - 1, ['deadline'], 1, 1],
-  ['a day releases every timeout', hours(24), ['wait', 'deadline'], 0, 0],
+  ['under 10 minutes is no stall', minutes(10) - 1, [], 1, 0],
+  ['10 minutes is a stall', minutes(10), [], 1, 1],
+  ['under a day still holds them', hours(24) - 1, [], 1, 1],
+  ['a day releases every timeout', hours(24), ['wait'], 0, 0],
 ])('a lag of %s', async (_, lagMs, ...expected) => {
   const { check, released, warnings, stalls } = await behindFor(lagMs);
   await check();
 
   expect([released, warnings(), stalls.length]).toEqual(expected);
+});
+
+it('the lag of another worker ends at its expiry time', async () => {
+  const { clock, check, released } = await behindFor(0);
+  await check();
+  await clock.advanceBy(hours(1) - 1);
+  expect(released).toEqual([]);
+  await clock.advanceBy(1);
+
+  expect(released).toEqual(['wait']);
 });
 
 it('the warning about held timeouts is repeated once a minute', async () => {
@@ -68,5 +75,5 @@ it('timeouts stay held while the lags cannot be read, and fire once the store is
   for (const read of reads) read.mockRestore();
   await clock.advanceBy(seconds(1));
 
-  expect(released).toEqual(['wait', 'deadline']);
+  expect(released).toEqual(['wait']);
 });

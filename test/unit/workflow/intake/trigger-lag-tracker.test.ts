@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { defineHandler, minutes, seconds, success, topic, type Delivery, type Outcome } from '../../../../src/index.js';
 import { testRuntime } from '../../../../src/testing.js';
-import { readOthersLags } from '../../../../src/workflow/intake/shared-lags.js';
+import { SharedLags } from '../../../../src/workflow/intake/shared-lags.js';
 import { TriggerLagTracker } from '../../../../src/workflow/intake/trigger-lag-tracker.js';
 import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
 import { problemLog } from '../../../support/problem-log.js';
@@ -23,6 +23,7 @@ async function started() {
     logger: problemLog().logger,
     versions: () => [],
     owner: 'me',
+    scanIntervalMs: seconds(5),
   });
   onTestFinished(() => (tracker.close(), kit.close()));
   tracker.handlers.add('h');
@@ -34,7 +35,7 @@ async function started() {
   return {
     ...{ kit, tracker, records, store, publishedMs, delivery: deliveries[0]! },
     report: (kind: Outcome['kind']) => tracker.onMessageHandled(deliveries[0]!, { kind } as Outcome, ['a']),
-    reasons: async () => (await tracker.readLags()).map(({ reason }) => reason),
+    reasons: async () => (await tracker.readLags(0)).map(({ reason }) => reason),
   };
 }
 
@@ -80,7 +81,7 @@ it.each([
   await kit.advanceBy(500);
   tracker.onPauseChanged('h', true);
 
-  expect((await tracker.readLags()).at(-1)).toMatchObject({ reason: 'paused', publishedMs: publishedMs + afterMs });
+  expect((await tracker.readLags(0)).at(-1)).toMatchObject({ reason: 'paused', publishedMs: publishedMs + afterMs });
 });
 
 it('a worker tries again soon if another worker is writing the shared lags', async () => {
@@ -91,7 +92,8 @@ it('a worker tries again soon if another worker is writing the shared lags', asy
   tracker.onPauseChanged('h', true);
   await kit.advanceBy(300);
 
-  expect(await readOthersLags(records, reader)).toMatchObject([{ reason: 'paused' }]);
+  const shared = await new SharedLags(records, 'job', 'other').readOthers();
+  expect(shared).toMatchObject([{ reason: 'paused' }, { reason: 'silent worker' }]);
 });
 
 it('a deferred message is a lag, and a worker stops writing once it has none', async () => {
@@ -99,10 +101,10 @@ it('a deferred message is a lag, and a worker stops writing once it has none', a
   report('defer');
   expect(await reasons()).toEqual(['forwarding']);
   await kit.advanceBy(seconds(17));
-  const calls = [vi.spyOn(store, 'acquire'), vi.spyOn(store, 'get')];
+  const acquire = vi.spyOn(store, 'acquire');
   await kit.advanceBy(seconds(5));
 
-  expect(calls.flatMap(({ mock }) => mock.calls.length)).toEqual([0, 0]);
+  expect(acquire).not.toHaveBeenCalled();
   expect(await reasons()).toEqual([]);
 });
 
@@ -125,5 +127,5 @@ it('a message that succeeds on a later attempt holds only the timeouts of its ow
   Object.defineProperty(delivery, 'attempt', { value: 2 });
   report('success');
 
-  expect(await tracker.readLags()).toMatchObject([{ reason: 'retrying a message', ids: ['a'] }]);
+  expect(await tracker.readLags(0)).toMatchObject([{ reason: 'retrying a message', ids: ['a'] }]);
 });

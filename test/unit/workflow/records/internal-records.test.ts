@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import { UnmatchedTerminations } from '../../../../src/workflow/client/unmatched-terminations.js';
 import { findAddressedRun } from '../../../../src/workflow/intake/addressed-run.js';
-import { readOthersLags, writeLags } from '../../../../src/workflow/intake/shared-lags.js';
 import { nextTryMs } from '../../../../src/workflow/records/held-retries.js';
 import { decodeEvent } from '../../../../src/workflow/records/inbox-item.js';
 import { createQueryEnd, queryReplyOf } from '../../../../src/workflow/records/queries.js';
@@ -22,15 +21,6 @@ it('a schedule is live in the period of its announcement and in the next one', a
   const answers = [999, 1_000, 2_999, 3_000].map((atMs) => records.scheduleConfigs.isLive(config, atMs));
 
   expect(await Promise.all(answers)).toEqual([false, true, true, false]);
-});
-
-it('the lag of another worker ends at its expiry time', async () => {
-  const { records } = await memoryRecords();
-  const lag = { reason: 'paused', publishedMs: 0, sinceMs: 0, expiresAtMs: 50 } as const;
-  await writeLags(records, { workflow: 'job', owner: 'other', nowMs: 0 }, [lag]);
-  const lagsAt = (nowMs: number) => readOthersLags(records, { workflow: 'job', owner: 'me', nowMs });
-
-  expect([await lagsAt(49), await lagsAt(50)]).toMatchObject([[lag], []]);
 });
 
 it('a caller cannot extend a timeout with a signal that has the name of the internal event', () => {

@@ -1,7 +1,7 @@
 // The engine's records when another worker interferes, or the store fails.
 import { describe, expect, it } from 'vitest';
 import { PulseworkError } from '../../../../src/index.js';
-import { writeLags } from '../../../../src/workflow/intake/shared-lags.js';
+import { SharedLags } from '../../../../src/workflow/intake/shared-lags.js';
 import { heldPermits, roundOf } from '../../../../src/workflow/records/permits.js';
 import { createQueryEnd, queryReplyOf } from '../../../../src/workflow/records/queries.js';
 import { recordKeyOf, recordNameOf, workflowOfRecord } from '../../../../src/workflow/records/record-kinds.js';
@@ -139,7 +139,7 @@ it('a pause applies to one workflow type until it is removed', async () => {
 
 it('a worker does not share its trigger lags while another worker writes the list', async () => {
   const { records, lease } = await memoryRecords();
-  const write = () => writeLags(records, { workflow: 'job', owner: 'me', nowMs: 0 }, []);
+  const write = () => new SharedLags(records, 'job', 'me').write([], (others) => others);
   expect(await write()).toBe(true);
   await lease(recordKeyOf('triggerLags', 'job', 'holds'));
 

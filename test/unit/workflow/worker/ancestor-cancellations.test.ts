@@ -68,7 +68,7 @@ function childOf(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage =
     clock,
     reads,
     warnings,
-    needsCheck: (lateMs: number) => cancellations.needsCheck(parentNamed('parent'), clock.now() - lateMs),
+    needsCheck: (lateMs: number) => cancellations.needsCheck(parentNamed('parent'), child, clock.now() - lateMs),
     delayedUntilMs: async (dueMs = -1) => (await cancellations.delayedUntilMs(child, zeroMs + dueMs)) - zeroMs,
   };
 }

@@ -318,7 +318,9 @@ describe('a child that is run 900 ms late', () => {
   async function late(code: Code, untilMs: number, events = [signal('note')], record = {}) {
     const worker = await manualWorker(code, { record: { parent } });
     const { ancestorCancellations } = worker.deps;
-    vi.spyOn(ancestorCancellations, 'needsCheck').mockImplementation((_, dueMs) => worker.clock.now() - dueMs > 500);
+    vi.spyOn(ancestorCancellations, 'needsCheck').mockImplementation(
+      (_parent, _child, dueMs) => worker.clock.now() - dueMs > 500,
+    );
     vi.spyOn(ancestorCancellations, 'delayedUntilMs').mockResolvedValue(untilMs);
     await worker.activate();
     await worker.deliver(...events);
