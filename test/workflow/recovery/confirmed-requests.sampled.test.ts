@@ -9,8 +9,8 @@ import { sampleSize } from '../../support/sample.js';
 import { scattered } from '../../support/seeded.js';
 import { FreezingFleet, type FreezingWorker } from '../../support/workflow/freezing-fleet.js';
 
-const SEEDS = Array.from({ length: sampleSize(3, 40) }, (_, index) => index + 1);
-const ORDER_COUNT = 60;
+const SEEDS = Array.from({ length: sampleSize(2, 20) }, (_, index) => index + 1);
+const ORDER_COUNT = 300;
 const DURATION_S = 600;
 /** A broker hands on the messages of a consumer that is silent for longer. */
 const MAX_FREEZE_S = 60;
@@ -118,7 +118,7 @@ async function deadLetterKeys({ broker, clock }: FreezingFleet): Promise<Set<str
   return keys;
 }
 
-it.each(SEEDS)('every confirmed request counts with seed %i', { timeout: 60_000 }, async (seed) => {
+it.each(SEEDS)('every confirmed request counts with seed %i', { timeout: 120_000 }, async (seed) => {
   shipped.clear();
   const random = scattered(seed);
   const below = (limit: number) => Math.floor(random() * limit);
