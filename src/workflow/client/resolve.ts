@@ -55,7 +55,7 @@ export async function resolveCallback(
 
   const [first] = await Promise.allSettled([read()]);
   let startId: string | undefined;
-  // In a store outage the answer is published unchecked. Its name reaches only the callback that has the token.
+  // After a failed read, the answer waits for the store and is sent unchecked. Its name reaches only the callback that has the token.
   if (first.status === 'rejected') rethrowIfPermanent(first.reason);
   else {
     const known = first.value === undefined ? 'gone' : decide(first.value);

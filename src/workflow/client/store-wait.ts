@@ -50,6 +50,11 @@ export class StoreWait {
     return this.track(this.#repeat(attempt));
   }
 
+  /** Call when the store has answered another call. */
+  onAnswered(): void {
+    this.#outage = undefined;
+  }
+
   /** A handler that times out while `waiting` is pending uses no attempt. */
   async track<T>(waiting: Promise<T>): Promise<T> {
     const { pendingCalls } = this.#publishers;
@@ -68,7 +73,7 @@ export class StoreWait {
       const triedMs = this.#deps.clock.elapsedMs();
       try {
         const result = await attempt();
-        this.#outage = undefined;
+        this.onAnswered();
         return result;
       } catch (error) {
         if (!mayBeOutage(error)) throw error;

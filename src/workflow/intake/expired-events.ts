@@ -1,5 +1,5 @@
 // An early signal or cancellation whose workflow did not start in time returns to the event topic, marked as expired.
-// So does a signal that a completed run has not read. The topic's handler turns it into a dead letter, and a redrive
+// So does a signal that a completed or timed-out run has not read. The topic's handler turns it into a dead letter, and a redrive
 // of that letter sends the event again.
 import type { Delivery } from '../../core/handler/delivery.js';
 import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
@@ -37,12 +37,12 @@ export function toUnreadEvent(
   { name: workflow, id, seed }: WorkflowRecord,
   signal: UnreadSignal,
 ): UnreadEvent | undefined {
-  const { name, payload } = signal;
+  const { name, payload, isOptional } = signal;
   const pulseworkExpiryId = UNREAD_ID_PREFIX + shortHash([workflow, id, seed, signal.eventId]);
   // The workflow remembers the original id, and would drop a redrive as a repeat.
   const eventId = `${givenIdOfSignal(signal)}/unread`;
   const event = { v: 1, id, kind: 'signal', name, eventId, payload, pulseworkExpiryId } as const;
-  return mustReachRun(event) ? event : undefined;
+  return isOptional !== true && mustReachRun(event) ? event : undefined;
 }
 
 export function isExpiredEvent({ payload, properties }: Delivery<EventMessage>): boolean {
@@ -77,7 +77,7 @@ export async function rejectExpiredEvent(
   await receipts.add(expiryId);
   if (expiryId.startsWith(UNREAD_ID_PREFIX)) {
     return poison(
-      `workflow ${describeKey({ name, id })} completed without reading this signal; act on it yourself, or redrive it to a later run`,
+      `workflow ${describeKey({ name, id })} ended without reading this signal; act on it yourself, or redrive it to a later run; a retry of a timed-out run receives it without a redrive`,
     );
   }
   const what = kind === 'cancel' ? 'cancellation' : 'signal';

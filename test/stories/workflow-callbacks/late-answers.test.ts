@@ -126,7 +126,7 @@ test('only the early events that nothing has read leave a dead letter or a warni
   await fleet.advanceBy(days(6) + hours(2));
   const letters = fleet.deadLetters(workflowEvents('job')).map(({ reason }) => reason);
   expect(letters.toSorted()).toEqual([
-    expect.stringMatching(/in time.* completed without reading this signal/),
+    expect.stringMatching(/in time.* ended without reading this signal/),
     expect.stringMatching(/never.* of this cancellation/),
     expect.stringMatching(/never.* of this signal/),
     expect.stringMatching(/too late.* of this signal/),

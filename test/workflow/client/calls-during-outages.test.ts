@@ -118,6 +118,28 @@ it.each([
   expect(await workflows.describe(order, 'a')).toMatchObject({ status: 'completed' });
 });
 
+it('a handler whose signal is stored after its timeout uses no attempt', async () => {
+  const payments = topic('payments', { payload: z.string() });
+  const fleet = new VirtualFleet(memoryWorkflowStore);
+  onTestFinished(() => fleet.stopWorkers());
+  const handler = defineHandler({
+    ...{ name: 'pay', source: payments, subscription: 'pay', redelivery: { maxDeliveries: 1 }, timeoutMs: seconds(5) },
+    handle: async ({ payload }) => (await workflows.signal(order, payload, 'paid', 1, { eventId: 'e' }), success()),
+  });
+  const runtime = await fleet.runtime([handler]);
+  const outage = withOutage(memoryWorkflowStore());
+  const workflows = await fleet.worker([order], { runtime, store: outage.store });
+  await fleet.during(workflows.start(order, START), 0);
+
+  outage.isDown = true;
+  await fleet.during(runtime.publisher(payments).publish('a'), seconds(8));
+  outage.isDown = false;
+  await fleet.advanceBy(minutes(5));
+
+  expect(fleet.logs).not.toContain('delivery dead-lettered');
+  expect(await workflows.describe(order, 'a')).toMatchObject({ status: 'completed' });
+});
+
 it('a test that awaits a call during an outage gets the rejection without advancing its clock', async () => {
   await using test = await testWorkflow(order);
   const handle = await test.start(order, START);

@@ -1,7 +1,7 @@
 // The timeout of a workflow loses to a signal that was published before it, and to no other.
-import { minutes, seconds, topic } from 'pulsework';
+import { minutes, retryAfter, seconds, topic } from 'pulsework';
 import { testFleet, type TestFleet } from 'pulsework/testing';
-import { defineWorkflow, signalOn } from 'pulsework/workflow';
+import { defineWorkflow, resolveOn, signalOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 
@@ -57,6 +57,9 @@ describe.each(ROUTES)('a signal through %s', (_, pay) => {
       await fleet.advanceBy(minutes(10));
 
       expect(await statusOf(fleet)).toBe(status);
+      expect(fleet.deadLetters('pulsework-workflow-order').length + fleet.deadLetters(payments).length).toBe(
+        status === 'cancelled' ? 1 : 0,
+      );
     });
   });
 
@@ -96,4 +99,43 @@ it('the end of the grace period does not wait for the broker', async () => {
   expect(await statusOf(fleet)).toBe('running');
   await fleet.advanceBy(seconds(1));
   expect(await statusOf(fleet)).toBe('cancelled');
+});
+
+async function duringBrokerOutage(run: (flow: ExtendedFlow) => Promise<unknown>, minute: number) {
+  const triggers = [resolveOn(payments, { callback: 'paid', key: ({ payload }) => payload })];
+  const workflow = defineWorkflow({
+    name: 'order',
+    version: 1,
+    input: z.null(),
+    timeoutMs: minutes(30),
+    triggers,
+    run,
+  });
+  await using fleet = await testFleet({ workflows: { definitions: [workflow] } }, { workers: 1 });
+  await fleet.workflows.start(workflow, { id: 'a', input: null });
+  await fleet.advanceBy(minutes(5));
+  const end = fleet.isolateBroker();
+  await fleet.advanceBy(minutes(minute - 5));
+  await fleet.publish(payments, 'a', { key: 'a' });
+  await fleet.advanceBy(minutes(60 - minute));
+  end();
+  await fleet.advanceBy(minutes(10));
+  return await statusOf(fleet);
+}
+
+it('a wait for a signal does not let the steps beside it go on after the deadline', async () => {
+  let attempts = 0;
+  const charge = () => (++attempts === 1 ? retryAfter(minutes(40)) : 'charged');
+  const run = (flow: ExtendedFlow) => flow.race({ aborted: flow.signal('abort'), done: flow.step('charge', charge) });
+
+  expect([await duringBrokerOutage(run, 10), attempts]).toEqual(['cancelled', 1]);
+});
+
+it.each([
+  [10, 'completed'],
+  [40, 'cancelled'],
+])('a run whose callback is answered in minute %i of a broker outage is %s', async (minute, status) => {
+  const run = async (flow: ExtendedFlow) => (await flow.callback('paid', { key: flow.id })).result;
+
+  expect(await duringBrokerOutage(run, minute)).toBe(status);
 });

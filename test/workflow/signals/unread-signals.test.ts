@@ -1,5 +1,5 @@
 // A signal that a completed run has not read becomes a dead letter, unless it is a repeat or optional.
-import { minutes, seconds } from 'pulsework';
+import { minutes, poison, seconds } from 'pulsework';
 import { testFleet } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -34,7 +34,7 @@ it('a signal that arrives during the last step becomes a dead letter, which says
   await fleet.signal({ by: 'customer' });
 
   expect(await fleet.letters()).toEqual([{ by: 'customer' }]);
-  expect(fleet.deadLetters(EVENTS)[0]?.reason).toContain('completed without reading this signal');
+  expect(fleet.deadLetters(EVENTS)[0]?.reason).toContain('ended without reading this signal');
 });
 
 it('the dead letter outlasts a broker outage and a crash', async () => {
@@ -78,4 +78,28 @@ it('a failed run keeps its unread signals for a retry', async () => {
   await fleet.signal(1);
 
   expect(await fleet.letters()).toEqual([]);
+});
+
+it('a signal without a payload is no repeat of a wait that has timed out', async () => {
+  await using fleet = await shipping((flow) => flow.signal('note', { timeoutMs: seconds(1) }));
+  await fleet.advanceBy(seconds(2));
+  await fleet.signal(undefined);
+
+  expect(await fleet.letters()).toEqual([undefined]);
+});
+
+it('a signal stays optional in a retry', async () => {
+  let hasBug = true;
+  const check: Code = async (flow) => {
+    await flow.sleep('wait', seconds(5));
+    await flow.step('check', () => (hasBug ? poison('a bug') : null));
+  };
+  await using fleet = await shipping(check);
+  await fleet.signal(1, { requireRunning: false });
+  await fleet.signal(2);
+  await fleet.advanceBy(minutes(1));
+  hasBug = false;
+  await fleet.workflows.retry('order', 'a');
+
+  expect(await fleet.letters()).toEqual([2]);
 });

@@ -1,7 +1,8 @@
-// Makes dead letters of the signals that a completed run has left unread, because their senders were told that it had them.
+// Makes dead letters of the signals that a completed or timed-out run has left unread. Their senders were told that it
+// had them.
 import { toError } from '../../../core/base/errors.js';
 import { noteOf, type JournalEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
-import type { InboxEvent } from '../../../ports/workflow-store.js';
+import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import { fromStoredValue, toStoredValue } from '../../define/plain-value.js';
 import type { EventMessage } from '../../events/event-message.js';
 import { toUnreadEvent, type UnreadEvent } from '../../intake/expired-events.js';
@@ -14,6 +15,13 @@ export interface UnreadSignalDependencies {
   readonly records: WorkflowRecords;
   /** @returns whether the broker has confirmed it */
   publishExpiredEvent(name: string, event: EventMessage, context: undefined): Promise<boolean>;
+}
+
+/** After any other end, somebody has stopped the run or will look at its failure. */
+export function leavesDeadLetters(change: WorkflowChange): boolean {
+  return (
+    change.status === 'completed' || (change.status === 'cancelled' && change.error?.code === 'WORKFLOW_TIMED_OUT')
+  );
 }
 
 /** They are part of the last write, so that a crash cannot lose them. */
@@ -39,7 +47,6 @@ export async function addDeadLetters(
 /** For a stream of signals that has outlasted the repeats of the last write. A second copy of a letter is dropped. */
 export async function publishLateDeadLetters(
   lost: readonly UnreadSignal[],
-  lateEvents: readonly InboxEvent[],
   leased: LeasedWorkflow,
   deps: UnreadSignalDependencies,
 ): Promise<void> {
@@ -47,12 +54,10 @@ export async function publishLateDeadLetters(
     lease: { key },
     log,
   } = leased;
-  const optionalIds = new Set(lateEvents.flatMap(({ isOptional, eventId }) => (isOptional ? eventId : [])));
-  const required = lost.filter(({ eventId }) => !optionalIds.has(eventId));
   // Without the journal, a repeat becomes a dead letter too.
   const readJournal = async (): Promise<readonly JournalEntry[]> =>
     (await deps.records.quiet.runs.read(key).catch(() => undefined))?.journal ?? [];
-  const publishing = (await deadLetterEventsFor(required, leased, readJournal)).map(async (event) => {
+  const publishing = (await deadLetterEventsFor(lost, leased, readJournal)).map(async (event) => {
     if (await deps.publishExpiredEvent(key.name, event, undefined)) return;
     log.logSignalWithoutDeadLetter(event.eventId, new Error('the event topic did not accept it'));
   });
@@ -65,10 +70,10 @@ export async function publishLateDeadLetters(
  */
 async function deadLetterEventsFor(
   unread: readonly UnreadSignal[],
-  { inbox, lease }: LeasedWorkflow,
+  { lease }: LeasedWorkflow,
   readJournal: () => Promise<readonly JournalEntry[]>,
 ): Promise<readonly UnreadEvent[]> {
-  const required = unread.filter((signal) => !inbox.isOptional(signal) && toUnreadEvent(lease.record, signal));
+  const required = unread.filter((signal) => toUnreadEvent(lease.record, signal) !== undefined);
   if (required.length === 0) return [];
   const names = new Set(required.map(({ name }) => name));
   const seen = new Set(receivedSignalsIn(await readJournal(), names));
@@ -87,7 +92,7 @@ function* receivedSignalsIn(journal: readonly JournalEntry[], names: ReadonlySet
     if (note?.kind === 'signal' && names.has(note.name)) yield contentOf(note.name, note.value);
     else if (entry.kind === 'command' && entry.command === 'signal' && names.has(entry.name)) {
       nameByWait.set(entry.at, entry.name);
-    } else if (entry.kind === 'completed') {
+    } else if (entry.kind === 'completed' && entry.timedOut !== true) {
       const name = nameByWait.get(entry.at);
       if (name !== undefined) yield* payloadsOf(entry).map((payload) => contentOf(name, payload));
     }
