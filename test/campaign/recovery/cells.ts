@@ -37,6 +37,12 @@ const WORKFLOW_DEADLINE_SECONDS: Readonly<Record<string, number>> = {
   'down30/50': 300,
 };
 
+/** With a small backlog, these workers finish little more than arrives, so they work it off slowly. */
+const DEADLINE_SECONDS_BY_CELL: Readonly<Record<string, number>> = {
+  'flow-limits/down5/80/1': 120,
+  'flow-effects/down5/80/1': 300,
+};
+
 function lasting(durationSeconds: number, set: (fleet: LoadedFleet, isOn: boolean) => unknown): Fault {
   return async (fleet) => {
     set(fleet, true);
@@ -56,9 +62,12 @@ function cellsOf(setUpName: string, setUp: SetUp, workers: number): Cell[] {
   return Object.entries(FAULTS).flatMap(([faultName, fault]) =>
     [50, 80].map((percent) => {
       const name = `${setUpName}/${faultName}/${percent}/${workers}`;
-      const deadlineSeconds =
-        setUp.kind === 'workflow' ? WORKFLOW_DEADLINE_SECONDS[`${faultName}/${percent}`] : undefined;
+      const deadlineSeconds = setUp.kind === 'workflow' ? workflowDeadlineOf(name, faultName, percent) : undefined;
       return { name, setUp, fault, percent, workers, deadlineSeconds };
     }),
   );
+}
+
+function workflowDeadlineOf(cellName: string, faultName: string, percent: number): number | undefined {
+  return DEADLINE_SECONDS_BY_CELL[cellName] ?? WORKFLOW_DEADLINE_SECONDS[`${faultName}/${percent}`];
 }
