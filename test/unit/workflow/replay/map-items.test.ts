@@ -36,10 +36,11 @@ it.each<[string, unknown, unknown, number, RegExp | undefined]>([
   ['another string', 'x', 'y', 3, /another item at index 0/],
   ['another number', 1, 2, 3, /another item at index 0/],
   ['the same string in a shorter list', 'x', 'x', 1, undefined],
-  ['a changed object', { a: 1 }, { a: 2 }, 3, undefined],
+  ['a changed object', { a: 1 }, { a: 2 }, 3, /no longer has/],
   ['an object in a shorter list', { a: 1 }, { a: 1 }, 2, /has 3 items .* the code has 2/],
-  ['an object that has become a string', { a: 1 }, 'x', 3, undefined],
-  ['a string that has become an object', 'x', { a: 1 }, 3, undefined],
+  ['an object that has become a string', { a: 1 }, 'x', 3, /no longer has/],
+  ['a string that has become an object', 'x', { a: 1 }, 3, /no longer has/],
+  ['an item that is not data', () => 1, () => 2, 3, undefined],
 ])(
   'a replay reports a changed list only if a result may belong to another item: %s',
   (_, before, after, itemCount, problem) => {
