@@ -8,19 +8,24 @@ import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
  */
 export function withStartsForCollected(
   signals: readonly UnreadSignal[],
-  { record: { status, startId, version, input, attributes, timeoutMs }, journal }: WorkflowSnapshot,
+  { record: { status, startId, version, input, declaredFields, attributes, timeoutMs }, journal }: WorkflowSnapshot,
 ): readonly UnreadSignal[] {
   if (status !== 'completed' || journal.some(({ kind }) => kind === 'cancelled')) return signals;
   const isRequested = signals.some(({ start, eventId }) => start !== undefined && eventId !== startId);
   if (!isRequested && !journal.some((entry) => entry.kind === 'ended' && entry.collectsAgain === true)) return signals;
   const names = collectedNames(journal);
+  const nextStart = {
+    version,
+    input,
+    attributes,
+    ...(declaredFields && { declaredFields }),
+    ...(timeoutMs !== undefined && { timeoutMs }),
+  };
   let seq = 0;
   return signals.map((signal) => {
     // Only a signal with a start has a position. The others follow their predecessor.
     seq = signal.seq ?? seq;
-    return signal.start === undefined && names.has(signal.name)
-      ? { ...signal, seq, start: { version, input, attributes, ...(timeoutMs !== undefined && { timeoutMs }) } }
-      : signal;
+    return signal.start === undefined && names.has(signal.name) ? { ...signal, seq, start: nextStart } : signal;
   });
 }
 

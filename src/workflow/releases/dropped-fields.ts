@@ -1,5 +1,5 @@
-// Finds an input field that a run's code has received, and that this release's schema does not know. After a rollback,
-// the old code would ignore such a field, and charge an order in yen in euros.
+// Finds an input field that this release's schema does not know, although a run's code has received it or its sender has
+// declared it. After a rollback, the old code would ignore such a field, and charge an order in yen in euros.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
@@ -8,6 +8,7 @@ import { findInputEntry, parseOnce } from '../values/parsed-values.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
 import { findStrippedFields } from '../values/stripped-fields.js';
 import { isContainer } from '../values/value-paths.js';
+import { findUnknownDeclaredPaths } from './declared-fields.js';
 import { findUnknownField, withKnownFields } from './input-fields.js';
 
 type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
@@ -15,12 +16,16 @@ type Run = Pick<WorkflowSnapshot, 'record' | 'journal'>;
 /** A default does not count, because the caller has not chosen it. @returns the path of the field */
 export async function findDroppedField(schema: StandardSchemaV1, run: Run): Promise<string | undefined> {
   const { input: sent, status } = run.record;
-  const received = isContainer(sent) && !hasEnded(status) ? receivedInputOf(run) : undefined;
-  if (received === undefined) return undefined;
+  if (!isContainer(sent) || hasEnded(status)) return undefined;
+  const received = receivedInputOf(run);
+  const unknown = received === undefined ? findUnknownDeclaredPaths(schema, run.record) : [];
+  if (received === undefined && unknown.length === 0) return undefined;
   const current = await parseLeniently(schema, sent);
   if (current === undefined) return undefined;
+  const dropped = findStrippedFields(schema, sent, current);
+  if (received === undefined) return dropped.find((path) => unknown.includes(path));
   const neverReceived = new Set(findStrippedFields(schema, sent, received));
-  return findStrippedFields(schema, sent, current).find((path) => !neverReceived.has(path));
+  return dropped.find((path) => !neverReceived.has(path));
 }
 
 /** Returns undefined if the code has yet to receive its input, or the journal does not say in which form it did. */

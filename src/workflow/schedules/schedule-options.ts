@@ -6,15 +6,18 @@ import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
 import { findCronAmbiguity, findTimeZoneAmbiguity } from './ambiguous-timings.js';
 import { createNextTickFunction } from './ticks.js';
+import type { DeclaredFields } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { copyArgument, toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, validateValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { CATCH_UP_POLICIES, OVERLAP_POLICIES, type ScheduleOptions } from '../define/schedule-definition.js';
+import { declaredFieldsOf } from '../releases/declared-fields.js';
 
 export interface StoredScheduleOptions extends ScheduleOptions {
   /** The version that accepted the input. Earlier releases do not set it, but keep it with the options. */
   readonly version?: number | undefined;
+  readonly declaredFields?: DeclaredFields | undefined;
 }
 
 /** The input is stored once for each start in a pass. */
@@ -56,7 +59,8 @@ export async function toStoredScheduleOptions(
   if (JSON.stringify(stored).length > MAX_OPTIONS_JSON_LENGTH) {
     throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${what} is larger than 64 KiB; pass a reference to the data`);
   }
-  return { ...stored, version };
+  const declaredFields = declaredFieldsOf({ input: schema, version }, stored.input);
+  return { ...stored, version, ...(declaredFields && { declaredFields }) };
 }
 
 /** @param schedule the name of the workflow, and the id of the schedule */

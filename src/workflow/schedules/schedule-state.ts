@@ -47,7 +47,10 @@ export interface ScheduleState {
   readonly deferredSet?: { readonly options: StoredScheduleOptions; readonly atMs: number } | undefined;
 }
 
-export interface ScheduledStart extends Pick<StoredScheduleOptions, 'input' | 'attributes' | 'version'> {
+export interface ScheduledStart extends Pick<
+  StoredScheduleOptions,
+  'input' | 'attributes' | 'version' | 'declaredFields'
+> {
   readonly id: string;
 }
 
@@ -147,8 +150,8 @@ function nextTickAcrossTimingChanges(state: ScheduleState, options: ScheduleOpti
 }
 
 export function withScheduledStarts(state: ScheduleState, ids: readonly string[]): ScheduleState {
-  const { input, attributes, version } = state.options ?? {};
-  const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes, version }))];
+  const { input, attributes, version, declaredFields } = state.options ?? {};
+  const starting = [...state.starting, ...ids.map((id) => ({ id, input, attributes, version, declaredFields }))];
   return { ...state, starting, lastId: ids.at(-1) ?? state.lastId };
 }
 

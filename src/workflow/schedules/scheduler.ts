@@ -135,7 +135,7 @@ class Scheduler {
   async #startDueWorkflows(state: ScheduleState): Promise<ScheduleState> {
     if (state.starting.length === 0) return state;
     let error: Error | undefined;
-    for (const { id, input, attributes, version = 1 } of state.starting) {
+    for (const { id, input, declaredFields, attributes, version = 1 } of state.starting) {
       error = await this.#send({
         v: 1,
         kind: 'start',
@@ -146,6 +146,7 @@ class Scheduler {
         pulseworkCause: 'tick',
         pulseworkTickMs: scheduledTime({ id })?.getTime(),
         input,
+        pulseworkFields: declaredFields,
         attributes: { ...attributes, [SCHEDULE_ID_SEARCH_ATTRIBUTE]: this.#scheduleId },
       });
       if (error !== undefined) {
