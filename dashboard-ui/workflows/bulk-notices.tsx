@@ -14,6 +14,8 @@ interface Props {
   readonly plan: BulkPlan;
 }
 
+const RETRY_FROM_PAGE = 'To repeat that work, retry each from its page.';
+
 const TEXTS_BY_REASON: Readonly<
   Record<LeftOutWorkflow['reason'], { readonly cause: string; readonly advice: string }>
 > = {
@@ -24,6 +26,9 @@ const TEXTS_BY_REASON: Readonly<
     cause: 'they crash their workers',
     advice: 'Deploy corrected code, and run "pulsework workflows resume-all" with --include-crashing.',
   },
+  fork: { cause: 'a fork may have done their work', advice: RETRY_FROM_PAGE },
+  'stopped-child': { cause: 'children that somebody has stopped would run again', advice: RETRY_FROM_PAGE },
+  'step-in-doubt': { cause: 'steps that may have had their effect would get new keys', advice: RETRY_FROM_PAGE },
 };
 
 export function Consequences({ plan: { workflows, alreadyCancelled, mayMissForks } }: Props): VNode {

@@ -42,8 +42,8 @@ function isEmpty(preview: BulkPreview | undefined): boolean {
 }
 
 /**
- * One click ticks a whole page, so a tick does not ask for a workflow that was stopped or crashes its workers. A search
- * for the status cancelled or terminated does ask for those workflows.
+ * One click ticks a whole page, so a tick does not ask for a workflow that was stopped, crashes its workers or would
+ * repeat unasked work. A search for the status cancelled or terminated does ask for those workflows.
  */
 function mergePreviews(previews: readonly BulkPreview[], filters: Filters): BulkPreview {
   const found = previews.flatMap(({ workflows }) => workflows);
@@ -52,7 +52,7 @@ function mergePreviews(previews: readonly BulkPreview[], filters: Filters): Bulk
   );
   const crashing = found.filter(({ crashesWorkers }) => crashesWorkers);
   return {
-    workflows: found.filter((each) => !crashing.includes(each) && !stopped.includes(each)),
+    workflows: found.filter((each) => !crashing.includes(each) && !stopped.includes(each) && !each.unasked),
     hasMore: false,
     refused: previews.flatMap(({ refused = [] }) => refused),
     alreadyCancelled: previews.flatMap(({ alreadyCancelled = [] }) => alreadyCancelled),
@@ -60,6 +60,7 @@ function mergePreviews(previews: readonly BulkPreview[], filters: Filters): Bulk
     leftOut: [
       ...previews.flatMap(({ leftOut = [] }) => leftOut),
       ...crashing.map(({ name, id }) => ({ name, id, reason: 'crashes-workers' as const })),
+      ...found.flatMap((each) => (each.unasked && !stopped.includes(each) ? { ...each, reason: each.unasked } : [])),
     ],
   };
 }

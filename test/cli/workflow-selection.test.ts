@@ -62,16 +62,15 @@ it.each([
   expect(await run(`list --id w-1 ${filter}`)).toMatchObject({ code: 0, ids: isListed ? ['w-1'] : [] });
 });
 
-it('`delete-all` fails after 1,000 workflows and asks for a repeat, which deletes the rest', async () => {
-  const run = await withRecords(orders(1_001));
-  const deleteAll = () => run('delete-all order --attribute region=eu --yes');
+it.each([
+  ['delete-all order --attribute region=eu', 'completed', 'Deleted'],
+  ['cancel-all order', 'running', 'Requested the cancellation of'],
+  ['retry-all order', 'failed', 'Retried'],
+] as const)('`%s` goes on past 1,000 workflows', async (line, status, past) => {
+  const run = await withRecords(orders(1_001).map((record) => ({ ...record, status })));
+  const { code, stdout } = await run(`${line} --yes`);
 
-  expect(await deleteAll()).toMatchObject({
-    code: 1,
-    stdout: expect.stringMatching(/Deleted 1,000 workflows\.\n$/),
-    stderr: expect.stringContaining('More than 1000 workflows match. Run the command again'),
-  });
-  expect(await deleteAll()).toMatchObject({ code: 0, stdout: expect.stringMatching(/Deleted 1 workflow\.\n$/) });
+  expect([code, stdout.split('\n').at(-2)]).toEqual([0, `${past} 1,001 workflows.`]);
 });
 
 it.each([

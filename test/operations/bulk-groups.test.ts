@@ -165,7 +165,7 @@ it('a workflow with a large input is a group of its own', async () => {
   expect(progress).toEqual([1, 2, 3]);
 });
 
-it('retries one workflow at a time, so that each retry sees the earlier ones', async () => {
+it('retries a workflow once if a request names it twice', async () => {
   const { fleet, operations, targets } = await startJobs(1, 'fails');
   const progress: number[] = [];
 

@@ -122,6 +122,6 @@ describe('a bulk retry of the children of one parent', () => {
     const { skipped } = await fleet.run(performBulkAction(operations, 'retry', targets));
 
     expect(skipped.filter(({ reason }) => reason.includes('it is a child'))).toHaveLength(ids.length);
-    expect(reads).toEqual(['parent']);
+    expect(reads.filter((name) => name === 'parent')).toHaveLength(1);
   });
 });

@@ -3,11 +3,14 @@ import { Option, type Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { BulkResult } from '../../operations/workflows/bulk-actions.js';
-import { MAX_SELECTED_WORKFLOWS, type BulkFilter } from '../../operations/workflows/bulk-selection.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { BulkFilter, SelectionScope } from '../../operations/workflows/bulk-selection.js';
 import { nameValueCollector, parsePointInTime, rejectRepeatedFilters } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
+import { mergeReasons } from './bulk-notes.js';
+
+/** The selection stays in memory, so that the command changes only the workflows that it has listed. */
+const MAX_WORKFLOWS_PER_COMMAND = 100_000;
 
 export interface FilterFlags {
   readonly status?: WorkflowStatus;
@@ -68,8 +71,8 @@ export function filterOf(name: string | undefined, { status, attribute, id, sinc
   };
 }
 
-export function describeLeftOutCancelled({ id }: WorkflowKey): string {
-  return `Left out ${id}: it was cancelled, or failed because somebody stopped a part of it. Only --id selects it.`;
+export function scopeOf({ out }: Cli): SelectionScope {
+  return { limit: MAX_WORKFLOWS_PER_COMMAND, onProgress: (text) => out.showProgress(text) };
 }
 
 export async function runBulkJob<Workflow>(cli: Cli, { dryRun }: BulkFlags, job: BulkJob<Workflow>): Promise<void> {
@@ -93,7 +96,7 @@ export async function runBulkJob<Workflow>(cli: Cli, { dryRun }: BulkFlags, job:
     }
   });
   reportSkipped(cli, result.skipped);
-  for (const { reason } of result.waiting ?? []) out.printToStderr(`Waiting: ${reason}`);
+  for (const reason of mergeReasons(result.waiting ?? [])) out.printToStderr(`Waiting: ${reason}`);
   if (hasMore || result.waiting !== undefined) cli.exitCode = EXIT.failed;
 }
 
@@ -104,12 +107,12 @@ function printPreview<Workflow>(cli: Cli, job: BulkJob<Workflow>): void {
   if (rows.length > 0 && !cli.isJsonOutput) out.printTable(job.header, rows);
   for (const note of job.notes) out.printToStderr(note);
   if (job.hasMore) {
-    out.printToStderr(`More than ${MAX_SELECTED_WORKFLOWS} workflows match. Run the command again for the others.`);
+    out.printToStderr(`More than ${MAX_WORKFLOWS_PER_COMMAND} workflows match. Run the command again for the others.`);
   }
   reportSkipped(cli, job.skipped ?? []);
 }
 
 function reportSkipped(cli: Cli, skipped: BulkResult['skipped']): void {
-  for (const { reason } of skipped) cli.out.printToStderr(`Skipped: ${reason}`);
+  for (const reason of mergeReasons(skipped)) cli.out.printToStderr(`Skipped: ${reason}`);
   if (skipped.length > 0) cli.exitCode = EXIT.failed;
 }

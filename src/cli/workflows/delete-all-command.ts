@@ -5,7 +5,7 @@ import { deleteWorkflows, selectForDeletion } from '../../operations/workflows/b
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
+import { addBulkOptions, filterOf, runBulkJob, scopeOf, type BulkFlags } from './bulk-driver.js';
 import { openWorkflowOperations } from './client.js';
 
 export function addDeleteAllCommand(group: Command, cli: Cli): void {
@@ -27,7 +27,11 @@ async function deleteAll(cli: Cli, type: string | undefined, flags: BulkFlags): 
     throw new CliError('pass --attribute or --until to select the workflows to delete', EXIT.usage);
   }
   const operations = await openWorkflowOperations(cli);
-  const { workflows, hasMore, warnings, spared } = await selectForDeletion(operations, filterOf(type, flags));
+  const { workflows, hasMore, warnings, spared } = await selectForDeletion(
+    operations,
+    filterOf(type, flags),
+    scopeOf(cli),
+  );
   const hasUnfinished = workflows.some(({ status }) => !hasEnded(status));
   await runBulkJob(cli, flags, {
     workflows,

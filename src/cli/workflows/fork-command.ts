@@ -11,7 +11,8 @@ import {
 } from '../../operations/workflows/bulk-forks.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { addBulkOptions, describeLeftOutCancelled, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
+import { addBulkOptions, filterOf, runBulkJob, scopeOf, type BulkFlags } from './bulk-driver.js';
+import { CANCELLED_NOTE, describeUnaskedWork, mergeLeftOut, mergeWarnings } from './bulk-notes.js';
 import { openWorkflowOperations } from './client.js';
 import { pausedTypeNotes } from './pause-commands.js';
 
@@ -27,6 +28,8 @@ const LEFT_OUT_LABELS: Readonly<Record<LeftOutReason, string>> = {
   isFork: 'created by a fork',
   lacksStep: 'the step is not in the history',
 };
+
+const CHILD_NOTE = 'it is a child, and its parent may have undone its own work. Only --id selects it.';
 
 export function addForkAllCommand(group: Command, cli: Cli): void {
   const command = cli
@@ -48,9 +51,10 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   if (suffix === '') throw new CliError('--suffix must not be empty', EXIT.usage);
   const operations = await openWorkflowOperations(cli);
   const fork = { from, suffix, withSignals: flags.withoutSignals !== true };
-  const selection = await selectOriginals(operations, { ...filterOf(name, flags), status }, fork);
-  const { workflows, hasMore, skipped, leftOut, leftOutCancelled, leftOutChildren } = selection;
-  const countWithStep = workflows.length + leftOut.alreadyForked + leftOutCancelled.length + leftOutChildren.length;
+  const selection = await selectOriginals(operations, { ...filterOf(name, flags), status }, fork, scopeOf(cli));
+  const { workflows, hasMore, skipped, leftOut, leftOutCancelled, leftOutChildren, leftOutUnasked } = selection;
+  const namedCount = leftOutCancelled.length + leftOutChildren.length + leftOutUnasked.length;
+  const countWithStep = workflows.length + leftOut.alreadyForked + namedCount;
   if (leftOut.lacksStep > 0 && countWithStep === 0) {
     throw new CliError(
       `no matching workflow has a step ${JSON.stringify(from)}; "pulsework workflows show" lists the steps`,
@@ -64,6 +68,7 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
       leftOut,
       ...(leftOutCancelled.length > 0 && { leftOutCancelled }),
       ...(leftOutChildren.length > 0 && { leftOutChildren }),
+      ...(leftOutUnasked.length > 0 && { leftOutUnasked }),
     },
     notes: [...notesOn(selection), ...(workflows.length > 0 ? await pausedTypeNotes(operations, name) : [])],
     header: ['ID', 'STATUS', 'FORK'],
@@ -75,15 +80,12 @@ async function forkAll(cli: Cli, name: string, flags: ForkFlags): Promise<void> 
   });
 }
 
-function* notesOn({ workflows, leftOut, leftOutCancelled, leftOutChildren }: ForkSelection): Generator<string> {
-  for (const warning of new Set(workflows.flatMap(({ repeats, newKeys }) => [repeats ?? [], newKeys ?? []].flat()))) {
-    const [first, ...others] = workflows.filter(({ repeats, newKeys }) => repeats === warning || newKeys === warning);
-    yield `${first?.id}${others.length > 0 ? ` and ${others.length} more` : ''}: ${warning}`;
-  }
-  yield* leftOutCancelled.map(describeLeftOutCancelled);
-  for (const { id } of leftOutChildren) {
-    yield `Left out ${id}: it is a child, and its parent may have undone its own work. Only --id selects it.`;
-  }
+function* notesOn(selection: ForkSelection): Generator<string> {
+  const { workflows, leftOut, leftOutCancelled, leftOutChildren, leftOutUnasked } = selection;
+  yield* mergeWarnings(workflows, ({ repeats, newKeys }) => [repeats, newKeys]);
+  yield* mergeLeftOut(leftOutCancelled, () => CANCELLED_NOTE);
+  yield* mergeLeftOut(leftOutChildren, () => CHILD_NOTE);
+  yield* mergeLeftOut(leftOutUnasked, ({ reason }) => describeUnaskedWork(reason));
   for (const [reason, count] of Object.entries(leftOut)) {
     if (count > 0) yield `Left out ${pluralizeCount(count, 'workflow')}: ${LEFT_OUT_LABELS[reason as LeftOutReason]}.`;
   }

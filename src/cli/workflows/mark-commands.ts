@@ -11,7 +11,7 @@ import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { parseStep } from '../arguments.js';
 import type { Cli } from '../cli.js';
 import { CliError, EXIT } from '../exit-codes.js';
-import { addBulkOptions, filterOf, runBulkJob, type BulkFlags } from './bulk-driver.js';
+import { addBulkOptions, filterOf, runBulkJob, scopeOf, type BulkFlags } from './bulk-driver.js';
 import { openWorkflowOperations } from './client.js';
 import { pausedTypeNotes } from './pause-commands.js';
 
@@ -91,7 +91,7 @@ async function markOne(cli: Cli, key: WorkflowKey, request: MarkRequest, { dryRu
 async function markMany(cli: Cli, name: string, request: MarkRequest, flags: Flags): Promise<void> {
   const { mark } = request;
   const operations = await openWorkflowOperations(cli);
-  const selection = await selectWorkflowsToMark(operations, request, filterOf(name, flags));
+  const selection = await selectWorkflowsToMark(operations, request, filterOf(name, flags), scopeOf(cli));
   const { workflows } = selection;
   const allSteps = workflows.flatMap(({ steps }) => steps);
   await runBulkJob(cli, flags, {

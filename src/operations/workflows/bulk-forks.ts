@@ -18,14 +18,16 @@ import { performAction } from './actions.js';
 import { skipReasonOf, type BulkResult } from './bulk-actions.js';
 import {
   MAX_SELECTED_WORKFLOWS,
-  redactWarning,
   searchAll,
   type BulkFilter,
   type SelectedWorkflow,
+  type SelectionScope,
 } from './bulk-selection.js';
-import { describeCancelledChildren } from './bulk-eligibility.js';
 import { isRoot, wasCancelled, wasStopped } from './bulk-retry-scope.js';
+import { redactWarning } from './bulk-texts.js';
 import { describeRerun } from './rerun-warnings.js';
+import { describeCancelledChildren } from './stopped-descendants.js';
+import { findUnaskedWork, type UnaskedWork } from './unasked-work.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 export const DEFAULT_FORK_SUFFIX = '-fork';
@@ -53,6 +55,8 @@ export interface ForkSelection extends Pick<BulkResult, 'skipped'> {
   readonly leftOutCancelled: readonly WorkflowKey[];
   /** The children that did not complete, whose parents may have undone their work. Only a filter with an id selects one. */
   readonly leftOutChildren: readonly WorkflowKey[];
+  /** The workflows whose fork would repeat unasked work. Only a filter with an id selects one. */
+  readonly leftOutUnasked: readonly (WorkflowKey & { readonly reason: UnaskedWork })[];
 }
 
 /** @param filter matches completed workflows, unless it has another status */
@@ -60,20 +64,27 @@ export async function selectOriginals(
   operations: WorkflowOperations,
   filter: BulkFilter & { readonly status?: WorkflowEndStatus | undefined },
   fork: BulkFork,
-  limit: number = MAX_SELECTED_WORKFLOWS,
+  { limit = MAX_SELECTED_WORKFLOWS, onProgress }: SelectionScope = {},
 ): Promise<ForkSelection> {
   const workflows: SelectedOriginal[] = [];
   const skipped: BulkResult['skipped'][number][] = [];
   const leftOut = { alreadyForked: 0, isFork: 0, lacksStep: 0 };
   const leftOutCancelled: WorkflowKey[] = [];
   const leftOutChildren: WorkflowKey[] = [];
-  const selection = { workflows, leftOut, leftOutCancelled, leftOutChildren, skipped };
+  const leftOutUnasked: ForkSelection['leftOutUnasked'][number][] = [];
+  const selection = { workflows, leftOut, leftOutCancelled, leftOutChildren, leftOutUnasked, skipped };
   const memo = new ReadMemo();
   const isLeftStopped = async (source: WorkflowRecord): Promise<boolean> =>
     filter.id === undefined && (await wasStopped(operations, source, memo).catch(ignoreDamagedOrUnreadable)) === true;
   const isLeftToParent = async (source: WorkflowRecord): Promise<boolean> =>
     filter.id === undefined && source.status !== 'completed' && !(await isRoot(operations, source, memo));
-  for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'])) {
+  const select = async ({ name, id }: WorkflowKey, source: WorkflowRecord): Promise<void> => {
+    const preview = await previewFork(operations, source, fork, memo);
+    const reason = filter.id === undefined ? preview.unasked : undefined;
+    if (reason === undefined) workflows.push({ ...preview, forkId: id + (fork.suffix ?? DEFAULT_FORK_SUFFIX) });
+    else leftOutUnasked.push({ name, id, reason });
+  };
+  for await (const record of searchAll(operations, filter, [filter.status ?? 'completed'], onProgress)) {
     const { name, id } = record;
     const client = operations.clientFor(name);
     try {
@@ -87,10 +98,7 @@ export async function selectOriginals(
       else if (await isLeftToParent(source)) leftOutChildren.push({ name, id });
       else if (await isLeftStopped(source)) leftOutCancelled.push({ name, id });
       else if (workflows.length >= limit) return { ...selection, hasMore: true };
-      else {
-        const forkId = id + (fork.suffix ?? DEFAULT_FORK_SUFFIX);
-        workflows.push({ ...(await previewFork(operations, source, fork, memo)), forkId });
-      }
+      else await select(record, source);
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf(record, error) });
     }
@@ -107,11 +115,12 @@ async function previewFork(
   const { name, id, status, createdMs } = source;
   const warning = await describeRerun(operations.clientFor(name), source, { ...fork, kind: 'fork' }, memo);
   const isRevived = status === 'failed' && (await wasCancelled(operations, source).catch(ignoreDamagedOrUnreadable));
+  const stoppedChildren = await describeCancelledChildren(operations, source, { from: fork.from }, memo);
   // The id keeps the command from merging this warning with those of other workflows.
-  const cancellation = isRevived
-    ? `${describeKey(source)} was cancelled, and its fork revives it.`
-    : await describeCancelledChildren(operations, source, fork.from, memo);
-  return { name, id, status, createdMs, ...redactWarning(operations, name, warning, cancellation) };
+  const cancellation = isRevived ? `${describeKey(source)} was cancelled, and its fork revives it.` : stoppedChildren;
+  const unasked = findUnaskedWork(warning, stoppedChildren);
+  const texts = redactWarning(operations, name, warning, cancellation);
+  return { name, id, status, createdMs, ...texts, ...(unasked && { unasked }) };
 }
 
 /** A second fork would lack the correction of the first, and both would run the remaining steps. */

@@ -1,13 +1,16 @@
 // Works on the workflows of a bulk command in groups, so that their store calls share round trips and commits.
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { MAX_GROUPED_READ_BYTES } from '../../workflow/records/runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 /** The PostgreSQL store puts this many calls in one statement. */
-export const GROUP_SIZE = 32;
+const GROUP_SIZE = 32;
 
 type Act<Workflow, Result> = (workflow: Workflow) => Promise<Result>;
+/** Whether a small workflow must not be worked on beside others. */
+export type RunsAlone = (operations: WorkflowOperations, key: WorkflowKey) => Promise<boolean>;
 
 /**
  * Yields the results of each group in the order of `workflows`. No call is running while the consumer has the results,
@@ -18,10 +21,10 @@ export async function* mapInGroups<Workflow extends WorkflowKey, Result>(
   operations: WorkflowOperations,
   workflows: Iterable<Workflow> | AsyncIterable<Workflow>,
   act: Act<Workflow, Result>,
-  groupSize: number = GROUP_SIZE,
+  runsAlone?: RunsAlone,
 ): AsyncGenerator<readonly Result[]> {
-  for await (const group of groupsOf(workflows, groupSize)) {
-    for (const part of await splitAtLarge(operations, group)) {
+  for await (const group of groupsOf(workflows, GROUP_SIZE)) {
+    for (const part of await splitGroup(operations, group, runsAlone)) {
       const outcomes = await Promise.allSettled(part.map((workflow) => act(workflow)));
       yield outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
@@ -39,21 +42,28 @@ async function* groupsOf<Item>(items: Iterable<Item> | AsyncIterable<Item>, size
 }
 
 /**
- * A large workflow is a part of its own, because a group of them could fill the heap. The parts keep their order, so
- * that a queued run is cancelled before an older one frees its slot.
+ * A large workflow is a part of its own, because a group of them could fill the heap. So is one that the group repeats.
+ * The parts keep their order, so that a queued run is cancelled before an older one frees its slot.
  */
-async function splitAtLarge<Workflow extends WorkflowKey>(
+async function splitGroup<Workflow extends WorkflowKey>(
   operations: WorkflowOperations,
   group: readonly Workflow[],
+  runsAlone: RunsAlone | undefined,
 ): Promise<readonly (readonly Workflow[])[]> {
   if (group.length === 1) return [group];
-  // The call itself reports a damaged workflow.
-  const sizes = await Promise.all(group.map((each) => operations.measure(each).catch(ignoreDamagedOrUnreadable)));
+  const keys = group.map(workflowKeyString);
+  const needsOwnPart = async (workflow: Workflow, index: number): Promise<boolean> => {
+    if (keys.indexOf(workflowKeyString(workflow)) < index) return true;
+    // The call itself reports a damaged workflow.
+    const size = (await operations.measure(workflow).catch(ignoreDamagedOrUnreadable)) ?? Infinity;
+    return size > MAX_GROUPED_READ_BYTES || (await runsAlone?.(operations, workflow)) === true;
+  };
+  const hasOwnPart = await Promise.all(group.map(needsOwnPart));
   const parts: Workflow[][] = [];
-  const small: Workflow[] = [];
+  const shared: Workflow[] = [];
   for (const [index, workflow] of group.entries()) {
-    if ((sizes[index] ?? Infinity) <= MAX_GROUPED_READ_BYTES) small.push(workflow);
-    else parts.push(small.splice(0), [workflow]);
+    if (hasOwnPart[index] === true) parts.push(shared.splice(0), [workflow]);
+    else shared.push(workflow);
   }
-  return [...parts, small].filter((part) => part.length > 0);
+  return [...parts, shared].filter((part) => part.length > 0);
 }

@@ -3,13 +3,13 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { acceptsMark, stuckStepsOf } from '../../workflow/records/stuck-commands.js';
 import { performAction, type WorkflowTarget } from './actions.js';
 import { skipReasonOf, type BulkResult } from './bulk-actions.js';
-import { MAX_SELECTED_WORKFLOWS, searchAll, type BulkFilter } from './bulk-selection.js';
+import { MAX_SELECTED_WORKFLOWS, searchAll, type BulkFilter, type SelectionScope } from './bulk-selection.js';
 import { previewMark, type MarkPreview, type MarkRequest } from './marks.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
 export interface MarkSelection {
   readonly workflows: readonly MarkPreview[];
-  /** Whether more than `MAX_SELECTED_WORKFLOWS` workflows match. */
+  /** Whether more workflows match than the limit allows. */
   readonly hasMore: boolean;
   /** The workflows that cannot be read, or in which several steps have the name. */
   readonly skipped: BulkResult['skipped'];
@@ -20,16 +20,17 @@ export async function selectWorkflowsToMark(
   operations: WorkflowOperations,
   request: MarkRequest,
   filter: BulkFilter,
+  { limit = MAX_SELECTED_WORKFLOWS, onProgress }: SelectionScope = {},
 ): Promise<MarkSelection> {
   const workflows: MarkPreview[] = [];
   const skipped: BulkResult['skipped'][number][] = [];
   const statuses = (filter.status ?? 'stuck') === 'stuck' ? (['stuck'] as const) : [];
-  for await (const record of searchAll(operations, filter, statuses)) {
+  for await (const record of searchAll(operations, filter, statuses, onProgress)) {
     const { name, id } = record;
     try {
       const preview = await previewIfWaiting(operations, record, request);
       if (preview === undefined) continue;
-      if (workflows.length === MAX_SELECTED_WORKFLOWS) return { workflows, hasMore: true, skipped };
+      if (workflows.length === limit) return { workflows, hasMore: true, skipped };
       workflows.push(preview);
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf({ name, id }, error) });

@@ -1,6 +1,6 @@
 // A bulk retry selects only root workflows, and leaves out those that somebody has stopped. Neither rule applies
 // to a retry that stays in its run.
-import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
+import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import { isCommandEntry, type JournalError } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { ReadMemo } from '../../workflow/client/read-memo.js';
@@ -12,6 +12,7 @@ import { awaitResultNameOf } from '../../workflow/replay/child-commands.js';
 import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
 import { findRerunRisks } from '../../workflow/rerun/repeated-work.js';
 import { retriesInPlace } from '../../workflow/rerun/stuck-retry.js';
+import { SCHEDULE_ID_SEARCH_ATTRIBUTE } from '../../workflow/schedules/schedule-state.js';
 import { describeIfRegistered } from './related-runs.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 
@@ -31,6 +32,19 @@ export async function staysInItsRun(
 ): Promise<boolean> {
   if (record.status !== 'stuck') return false;
   return memo.once('stays in its run', record, async () => retriesInPlace(await historyOf(operations, record)));
+}
+
+/**
+ * Whether a retry must not run beside others. It reads its whole family, whose histories may be large, and its schedule
+ * may allow only one run at a time.
+ */
+export async function retriesAlone(operations: WorkflowOperations, key: WorkflowKey): Promise<boolean> {
+  if (!operations.workflowNames.includes(key.name)) return false;
+  const run = await operations.snapshotOf(key).catch(ignoreDamagedOrUnreadable);
+  if (run === undefined || retriesInPlace(run)) return false;
+  const { parent, attributes } = run.record;
+  const hasChildren = run.journal.some((entry) => isCommandEntry(entry) && entry.child !== undefined);
+  return hasChildren || parent !== undefined || attributes[SCHEDULE_ID_SEARCH_ATTRIBUTE] !== undefined;
 }
 
 /**
@@ -112,7 +126,7 @@ function childrenThatFailedFirst(history: WorkflowHistory): readonly FailedChild
   // An operator has answered for a terminated child, which a retry then starts over.
   const askedAbout = new Set(history.journal.filter(isCommandEntry).map(({ question }) => question?.about));
   const answered = failedChildrenOf(history).filter(({ at }) => askedAbout.has(at));
-  return [...failedChildrenToRerun(history, undefined), ...answered].filter(({ index }) => index <= failure.index);
+  return [...failedChildrenToRerun(history), ...answered].filter(({ index }) => index <= failure.index);
 }
 
 /**
@@ -128,13 +142,10 @@ function failedChildrenOf({ journal }: WorkflowHistory): readonly FailedChild[] 
   });
 }
 
-export function failedChildrenToRerun(
-  history: WorkflowHistory,
-  from: string | number | undefined,
-): readonly FailedChild[] {
+function failedChildrenToRerun(history: WorkflowHistory): readonly FailedChild[] {
   const failed = failedChildrenOf(history);
   if (failed.length === 0) return [];
-  const rerun = new Set(findRerunRisks(history, { kind: 'retry', from }).childrenInDoubt.map(workflowKeyString));
+  const rerun = new Set(findRerunRisks(history, { kind: 'retry' }).childrenInDoubt.map(workflowKeyString));
   return failed.filter(({ key }) => rerun.has(workflowKeyString(key)));
 }
 

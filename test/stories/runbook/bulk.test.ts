@@ -15,7 +15,8 @@ const JOBS = ids('job', 10);
 async function start(run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, options = {}) {
   const fleet = await startFleet(running(defineWorkflow({ name: 'job', version: 1, input: z.any(), ...options, run })));
   const operations = new WorkflowOperations(fleet.worker(1).runtime);
-  const select = (action: BulkAction, filter = {}) => fleet.run(selectWorkflows(operations, action, filter, LIMIT));
+  const select = (action: BulkAction, filter = {}) =>
+    fleet.run(selectWorkflows(operations, action, filter, { limit: LIMIT }));
   async function startJobs(started: readonly string[], input: unknown = null) {
     for (const id of started) await fleet.workflows.start('job', { id, input });
     await fleet.advanceBy(minutes(1));

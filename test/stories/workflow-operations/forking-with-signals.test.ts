@@ -82,7 +82,7 @@ test('a repeated bulk fork reaches the workflows beyond its limit', async () => 
   const fork = { from: 'fee', withSignals: true };
   for (const expected of [true, false, false]) {
     await fleet.advanceBy(minutes(1));
-    const { workflows, hasMore } = await fleet.run(selectOriginals(operations, { name: 'job' }, fork, 2));
+    const { workflows, hasMore } = await fleet.run(selectOriginals(operations, { name: 'job' }, fork, { limit: 2 }));
     await fleet.run(forkOriginals(operations, workflows, fork));
     expect(hasMore).toBe(expected);
   }

@@ -1,12 +1,14 @@
 // A fork leaves its original failed. A retry of the original is refused, because it would do the work too.
 import { hours, poison, seconds } from 'pulsework';
-import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
+import { createFormatVersionEntry } from '../../../src/core/records/workflow-journal.js';
 import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
 import { recordKeyOf } from '../../../src/workflow/records/record-kinds.js';
 import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 import { ids, running, startFleet } from '../support/story.js';
 
 const ship = defineWorkflow({
@@ -21,8 +23,21 @@ const ship = defineWorkflow({
 
 const LINKS = recordKeyOf('forks', 'ship', 'forked');
 
+/** Shows the runs in the journal format of release 1.2, which has not recorded its forks. */
+function asOldRuns(inner: WorkflowStore, era: { isOld: boolean }): WorkflowStore {
+  return storeWith(inner, {
+    async read(key, limits) {
+      const run = await inner.read(key, limits);
+      const [first, ...others] = run?.journal ?? [];
+      if (!era.isOld || run === undefined || first === undefined || key.id === 'copy') return run;
+      return { ...run, journal: [createFormatVersionEntry(4, first.atMs), ...others] };
+    },
+  });
+}
+
 async function forkFailedRun() {
-  const workflowStore = memoryWorkflowStore();
+  const era = { isOld: false };
+  const workflowStore = asOldRuns(memoryWorkflowStore(), era);
   const fleet = await startFleet(running(ship), { workflowStore });
   for (const id of ['forked', 'other']) await fleet.workflows.start(ship, { id, input: null });
   await fleet.advanceBy(seconds(10));
@@ -39,7 +54,7 @@ async function forkFailedRun() {
     const selected = Object.fromEntries(workflows.map((each) => [each.id, each.repeats ?? 'no warning']));
     return { mayMissForks, ...selected, ...Object.fromEntries(refused.map((each) => [each.id, each.reason])) };
   }
-  return { fleet, fork, select, runs: WorkflowRecords.of(workflowStore, fleet).runs };
+  return { fleet, fork, select, era, runs: WorkflowRecords.of(workflowStore, fleet).runs };
 }
 
 test('a bulk retry names the fork of a failed workflow', async () => {
@@ -69,15 +84,28 @@ test('a bulk retry names a cancelled fork, whose finished steps may have no comp
   });
 });
 
-test('a bulk retry reports that its search for forks has reached its limit', async () => {
-  const { fleet, select } = await forkFailedRun();
+test('a retry by id reports that its search for forks has reached its limit', async () => {
+  const { fleet, select, era } = await forkFailedRun();
   for (const id of ids('later', 102)) await fleet.workflows.start(ship, { id, input: null });
-  expect(await select('forked')).toMatchObject({ mayMissForks: true });
+  expect(await select('other')).toEqual({ other: 'no warning' });
+  era.isOld = true;
+  expect(await select('other')).toMatchObject({ mayMissForks: true });
 });
 
-test('a bulk retry finds a fork that its original does not record', async () => {
-  const { runs, select } = await forkFailedRun();
+test('a bulk retry finds a fork that its original does not record, behind any number of later runs', async () => {
+  const { fleet, runs, select, era } = await forkFailedRun();
+  for (const id of ids('later', 110)) await fleet.workflows.start(ship, { id, input: null });
+  await fleet.advanceBy(seconds(10));
   expect(await runs.remove(LINKS)).toBe(true);
+  era.isOld = true;
+  const forked = expect.stringContaining('may still stand: fork "copy" is running');
+  expect(await select()).toEqual({ forked, other: 'no warning' });
+});
+
+test('a bulk retry finds such a fork after a retry has replaced the old history', async () => {
+  const { fleet, runs, select } = await forkFailedRun();
+  expect(await runs.remove(LINKS)).toBe(true);
+  await fleet.workflows.retry(ship, 'forked');
   expect(await select('forked')).toEqual({
     forked: expect.stringContaining('may still stand: fork "copy" is running'),
   });

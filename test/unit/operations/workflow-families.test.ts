@@ -5,7 +5,7 @@ import { runFactsOf } from '../../../src/dashboard/routes/run-facts.js';
 import { performAction } from '../../../src/operations/workflows/actions.js';
 import { MAX_SELECTED_WORKFLOWS, selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
 import { selectForDeletion } from '../../../src/operations/workflows/bulk-delete.js';
-import { describeCancelledChildren } from '../../../src/operations/workflows/bulk-eligibility.js';
+import { describeCancelledChildren } from '../../../src/operations/workflows/stopped-descendants.js';
 import { descendantForksOf, forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
 import { describeFailingStep } from '../../../src/operations/workflows/failing-steps.js';
 import { findForks } from '../../../src/operations/workflows/fork-search.js';
@@ -114,7 +114,7 @@ describe('a failed order', () => {
     await fleet.advanceBy(seconds(1));
     const memo = new ReadMemo();
     const warningFrom = async (step: string) =>
-      fleet.run(describeCancelledChildren(operations, await record(), step, memo));
+      fleet.run(describeCancelledChildren(operations, await record(), { from: step }, memo));
 
     expect(await warningFrom('pack')).toBeUndefined();
     expect(await warningFrom('begin')).toContain('"part" "p"');
@@ -128,7 +128,7 @@ describe('a failed order', () => {
     await fleet.workflows.terminate(part, 'leaf');
     await fleet.advanceBy(seconds(1));
 
-    expect(await fleet.run(describeCancelledChildren(operations, await record(), 'begin'))).toBe(
+    expect(await fleet.run(describeCancelledChildren(operations, await record(), { from: 'begin' }))).toBe(
       'Cancelled or terminated children that may run again: "part" "leaf".',
     );
   });
