@@ -93,13 +93,12 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
     >[];
     expect(idsOf(preview?.['leftOutCancelled'])).toEqual(leftOut);
   }
-  expect((await run('retry-all order --dry-run')).stderr.match(/^\S+(?=: Cancelled or terminated children)/gm)).toEqual(
-    ['stopped-child'],
-  );
+  // Its own order has stopped that child.
+  expect((await run('retry-all order --dry-run')).stderr).not.toContain('Cancelled or terminated children');
   expect(await run('retry-all order --yes')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('Retried 3 workflows.'),
-    stderr: expect.stringContaining('Left out cleanup: it was cancelled,'),
+    stderr: expect.stringMatching(/Left out .*cleanup.*: it was cancelled,/),
   });
   expect(idsOf(await workflows.list({ name: 'order', status: 'failed' }))).toEqual(leftOut);
 
@@ -108,6 +107,9 @@ it('retry-all leaves out every failed run that was cancelled, and only --id sele
     stderr: expect.stringContaining('the retry revives it'),
   });
 });
+
+const leftOutAsCancelled = (stderr: string) =>
+  /Left out (.*): it was cancelled/.exec(stderr)?.[1]?.split(', ').toSorted();
 
 const revivedChildren = (stderr: string) =>
   (
@@ -273,7 +275,7 @@ it('retry-all names a terminated child, one that was cancelled in its own retry,
   await workflows.cancel('part', 'c-3');
   await clock.advanceBy(1_000);
 
-  expect((await run('retry-all order --dry-run')).stderr.match(/^Left out \w/gm)).toHaveLength(3);
+  expect(leftOutAsCancelled((await run('retry-all order --dry-run')).stderr)).toHaveLength(3);
   let stderr = '';
   for (const id of ['a', 'b', 'c', 'd']) stderr += (await run(`retry-all order --id ${id} --dry-run`)).stderr;
   expect(revivedChildren(stderr)).toEqual(['c-1', 'c-3']);
@@ -307,7 +309,7 @@ it('fork-all forks a failed run that was cancelled only if --id selects it', asy
   const { stdout, stderr } = await run('fork-all order --status failed --from unlock --yes');
 
   expect(stdout.match(/\w+-fork/g)).toEqual(['declined-fork']);
-  expect(stderr.match(/(?<=Left out )\w+(?=: it was cancelled)/g)?.toSorted()).toEqual(['a', 'b']);
+  expect(leftOutAsCancelled(stderr)).toEqual(['a', 'b']);
   expect(await workflows.describe('order', 'a-fork')).toBeUndefined();
 
   expect(await run('fork-all order --status failed --from unlock --id a --yes')).toMatchObject({
@@ -361,8 +363,10 @@ it('a preview names each step that may have charged and that --from gives a new 
   expect(warned).toEqual(Object.keys(inDoubt));
 
   const warning = expect.stringMatching(/in-child: .*step "charge" of child "part" "c"/);
-  expect((await run('retry-all order --from part --dry-run')).stderr).toEqual(warning);
-  expect((await run('fork-all order --status failed --from part --dry-run')).stderr).toEqual(warning);
+  for (const command of ['retry-all order', 'fork-all order --status failed']) {
+    expect((await run(`${command} --from part --dry-run`)).stderr).toMatch(/Left out in-child: .*new idempotency key/);
+    expect((await run(`${command} --from part --id in-child --dry-run`)).stderr).toEqual(warning);
+  }
   expect(await run('retry order exhausted --from charge', { tty: true })).toMatchObject({
     code: 0,
     stderr: expect.stringContaining('new idempotency key'),

@@ -138,7 +138,7 @@ describe('a failed order', () => {
     const failed = await record();
     const client = operations.clientFor('part');
     const child = (await fleet.workflows.describe(part, 'p'))!;
-    vi.spyOn(client, 'describe').mockResolvedValue({ ...child, status: 'completed' });
+    vi.spyOn(client, 'describeOrOutline').mockResolvedValue({ ...child, status: 'completed' });
     const history = vi.spyOn(client, 'history');
 
     expect(await fleet.run(describeCancelledChildren(operations, failed))).toBeUndefined();
