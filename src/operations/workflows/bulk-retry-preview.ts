@@ -55,7 +55,7 @@ export async function previewRetries(
   const outcomes: (Preview | Refusal)[] = [];
   for await (const group of mapInGroups(operations, selected, previewOrRefuse, retriesAlone)) {
     outcomes.push(...group);
-    onProgress(outcomes.length);
+    if (outcomes.length < selected.length) onProgress(outcomes.length);
   }
   const refused = outcomes.filter((outcome) => 'reason' in outcome);
   const previews = outcomes.filter((outcome) => 'workflow' in outcome);

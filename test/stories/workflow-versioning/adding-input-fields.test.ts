@@ -125,8 +125,17 @@ test.each([
 
 test('two releases that each lack a field of the other do not wait for each other', async () => {
   const fleet = await halfway(paying(WithBonus), paying(Salary.extend({ premium: z.number().default(0) })));
-  await startAll(fleet, { ...PAY, premium: 50 });
+  for (const id of EMPLOYEES) await fleet.worker(1).workflows.start('pay', { id, input: { ...PAY, premium: 50 } });
   expect(await paidAfter(fleet, seconds(30))).toEqual(everyone({ cents: 1_000, premium: 50 }));
+});
+
+test('a run with a declared bonus and a later premium waits for a release that knows both', async () => {
+  const premium = { premium: z.number().default(0) };
+  const fleet = await halfway(paying(WithBonus), paying(Salary.extend(premium)));
+  await fleet.worker(3).workflows.start('pay', { id: 'ann', input: { ...PAY, premium: 50 } });
+  expect(await paidAfter(fleet, seconds(30))).toEqual(['running']);
+  await fleet.deploy(paying(WithBonus.extend(premium)));
+  expect(await paidAfter(fleet, minutes(5))).toEqual([{ ...PAY, premium: 50 }]);
 });
 
 test('old workers without a trigger leave the runs with a bonus that a new worker has begun', async () => {

@@ -106,12 +106,12 @@ describe('an added input field', () => {
       expect(await test.result('order', 'A')).toEqual({ quoted: 100, charged: 100 });
     });
 
-    it('has its default in the items of a map', async () => {
+    it('has its default in the items of a map with a key', async () => {
       const packing = (line: z.ZodType) =>
         order(
           async (flow, input) => {
             const lines = input['lines'] as Order[];
-            await flow.map('pack', lines, ({ cents }) => cents);
+            await flow.map('pack', lines, ({ cents }) => cents, { key: ({ cents }) => Number(cents) });
             await flow.signal('approved');
             return flow.map('charge', lines, ({ fee }) => fee);
           },
@@ -257,9 +257,10 @@ describe('a field that the schema drops', () => {
 
 describe('a map of objects', () => {
   const customers = ['a', 'b', 'c'].map((id) => ({ id }));
-  const billing = (list: readonly ({ id: string } | string)[]) =>
+  const idOf = (item: { id: string } | string) => (typeof item === 'string' ? item : item.id);
+  const billing = (list: readonly ({ id: string } | string)[], key?: typeof idOf) =>
     order(async (flow) => {
-      const ids = await flow.map('invoice', list, (item) => (typeof item === 'string' ? item : item.id));
+      const ids = await flow.map('invoice', list, idOf, { key });
       await flow.signal('approved');
       return ids;
     });
@@ -275,14 +276,16 @@ describe('a map of objects', () => {
     expect(await test.result('order', 'A')).toEqual(['a', 'b', 'c']);
   });
 
-  it('fails a rehearsal if its items have moved, but not if they have gained a field', async () => {
+  it('fails a rehearsal if its items have moved, or have gained a field without a key', async () => {
     const before = billing(customers);
     expect(await rehearsed(before, billing(customers.toReversed()))).toMatchObject(fails(/another item/));
-    expect(await rehearsed(before, billing(customers.map((each) => ({ ...each, tax: 0 }))))).toMatchObject(passes());
+    const taxed = customers.map((each) => ({ ...each, tax: 0 }));
+    expect(await rehearsed(before, billing(taxed))).toMatchObject(fails(/no longer has/));
+    expect(await rehearsed(billing(customers, idOf), billing(taxed, idOf))).toMatchObject(passes());
   });
 
-  it('may change to the ids of its items', async () => {
-    expect(await resultAfterDeploy(billing(customers), billing(['a', 'b', 'c']))).toEqual(['a', 'b', 'c']);
+  it('may change to the ids that were the keys of its items', async () => {
+    expect(await resultAfterDeploy(billing(customers, idOf), billing(['a', 'b', 'c']))).toEqual(['a', 'b', 'c']);
   });
 
   it('replays although each step makes its item equal to the next one', async () => {

@@ -79,9 +79,9 @@ it('a retry repeats its signals for no workflow if its child resumes', async () 
 
 describe('the results of flow.map', () => {
   const mapping =
-    (items: (id: string) => unknown[]): Code =>
+    (items: (id: string) => unknown[], key?: (item: unknown) => number): Code =>
     async (flow, { note }) => {
-      await flow.map('mail', items(flow.id), () => note('mail'));
+      await flow.map('mail', items(flow.id), () => note('mail'), { key });
       return flow.signal('close');
     };
   const fork: Action = ({ fleet }) => fleet.workflows.fork('main', 'a', { id: 'b', from: 'close' });
@@ -95,8 +95,11 @@ describe('the results of flow.map', () => {
     expect([(await describeAt(3, 'b'))?.status, notes]).toEqual([status, ['mail', 'mail']]);
   });
 
-  it('stay valid if a deploy turns the items into objects', async () => {
-    const withObjects = mapping(() => [{ id: 1 }, { id: 2 }]);
+  it('stay valid if a deploy turns the items into objects with them as keys', async () => {
+    const withObjects = mapping(
+      () => [{ id: 1 }, { id: 2 }],
+      (item) => (item as { id: number }).id,
+    );
     const { endingAt } = await play(
       mapping(() => [1, 2]),
       { 1: deploy(withObjects), 2: signal('close') },
