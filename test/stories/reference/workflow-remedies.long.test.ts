@@ -298,10 +298,8 @@ it("one process's signals to one workflow keep their order through a store outag
   const client = await fleet.connectClient([queue]);
   await start(fleet);
   const endOutage = fleet.isolateDatabase();
-  for (const [index, item] of items.entries()) {
-    if (index === 10) await fleet.advanceBy(minutes(5)).then(endOutage);
-    await client.signal('order', 'A-1', 'item', item);
-  }
+  fleet.clock.setTimer(seconds(20), endOutage);
+  await Promise.all(items.map((item) => client.signal('order', 'A-1', 'item', item)));
   await fleet.advanceBy(minutes(2));
 
   expect(await outcomeOf(fleet)).toEqual(items);

@@ -23,9 +23,12 @@ it.each(['isolateDatabase', 'isolateBroker'] as const)(
     const fleet = await startFleet(running(order));
     const client = await fleet.connectClient([order]);
     const endOutage = fleet[isolate]();
+    const withdrawn = await client.start(order, { id: 'withdrawn', input: '' });
+    // Only a start is confirmed without the database. The other calls wait for it.
+    if (isolate === 'isolateDatabase') fleet.clock.setTimer(seconds(20), endOutage);
     for (const id of ORDERS) await client.signalWithStart(order, { id, input: id, signal: 'paid', payload: id });
-    await (await client.start(order, { id: 'withdrawn', input: '' })).cancel();
-    await outage(fleet, endOutage);
+    await withdrawn.cancel();
+    if (isolate === 'isolateBroker') await outage(fleet, endOutage);
     await crashAll(fleet);
     expect(await results(fleet, 'order')).toEqual(ORDERS);
     await expect(results(fleet, 'order', ['withdrawn'])).rejects.toMatchObject({ code: 'WORKFLOW_CANCELLED' });

@@ -60,17 +60,17 @@ async function upgradeSideBySide(fleet: Fleet, oldStore: () => WorkflowStore): P
       for (const name of ['paid', 'paid/late']) await caller.signal('account', id, name, name, { eventId: 'a/1' });
     };
 
-    // Only the old worker runs, so it reads the events that the new client publishes during the outage.
+    // Only the old worker runs, so it reads the starts that the new client publishes during the outage.
     await fleet.waitsFor(await old.start('account', { id: 'old', input: null }), 'close');
     await pay(old, 'old');
     outage.isDown = true;
     const published = await client.start('account', { id: 'published', input: null });
-    await published.signal('paid', 'published');
     const stopped = await client.start('account', { id: 'stopped', input: null });
-    await stopped.terminate();
-    await eventually(() => old.describe('account', 'stopped'), expect).toMatchObject({ status: 'terminated' });
+    const calls = Promise.all([published.signal('paid', 'published'), stopped.terminate()]);
     await fleet.waitsFor(old.handle('account', 'published'), 'close');
     outage.isDown = false;
+    await calls;
+    await eventually(() => old.describe('account', 'stopped'), expect).toMatchObject({ status: 'terminated' });
     await pay(client, 'old');
     await published.signal('close');
     expect(await published.result({ timeoutMs: 60_000 })).toEqual(['published', 'remote', 'child']);

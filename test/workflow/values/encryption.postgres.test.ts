@@ -179,8 +179,9 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
   const invalid = { v: 1, id: 'A-1', kind: 'signal', name: 'strict', eventId: 'e', payload: secret('invalid') };
   await runtime.publisher(workflowEvents(order)).publish(invalid as never, { key: 'A-1' });
   clientStore.isDown = true;
-  await handle.signal('go', secret('outage'));
+  await client.start(child, { id: 'published', input: secret('outage') });
   clientStore.isDown = false;
+  await handle.signal('go', secret('outage'));
   const result = await handle.result();
   expect(secretsIn(result)).toEqual([
     ...['input', 'continued', 'signal', 'step', 'error', 'childresult', 'childerror', 'remote', 'remoteerror'],
@@ -197,7 +198,8 @@ async function plantSecrets(newStore: () => WorkflowStore, workflowCodec: Workfl
   expect(await shown('schedules/show?name=child&id=nightly')).toEqual(['schedule']);
   expect(await shown('workflows?status=failed')).toEqual(['childerror', 'failure']);
   expect(await client.list({ attributes: { shop: 'north' }, limit: 1 })).toMatchObject([{ id: 'A-1', result }]);
-  await eventually(() => onTopics.filter((message) => message.includes('-DLQ '))).toHaveLength(1);
+  // The invalid event, and the unread signal of the run and of its fork.
+  await eventually(() => onTopics.filter((message) => message.includes('-DLQ '))).toHaveLength(3);
   await eventually(() => secretsIn(shipments.join())).toEqual(['published']);
   expect(warnings.join()).not.toContain('workflow data is not encoded');
   return { inStore: secretsIn(stored.join('\n')), onTopics: secretsIn(onTopics.join('\n')) };
@@ -209,7 +211,9 @@ test('without a codec, the planted secrets are readable in the store and on the 
   const store = memoryWorkflowStore();
   expect(await plantSecrets(() => store, undefined)).toEqual({
     inStore: PLACES.filter((place) => place !== 'invalid'),
-    onTopics: ['remote', 'remoteerror', 'abandoned', 'outage', 'invalid'],
+    onTopics: PLACES.filter((place) =>
+      ['remote', 'remoteerror', 'abandoned', 'outage', 'invalid', 'unread'].includes(place),
+    ),
   });
 });
 
