@@ -65,6 +65,16 @@ describe('a retry from an earlier step', () => {
     expect(charges).toEqual(['a', 'b', 'a']);
   });
 
+  it('selects an order whose own code has cancelled a detached child', async () => {
+    const { fleet, select } = await withOrder(async (flow) => {
+      await (await flow.startChild('parcel', 'wait')).cancel();
+      return declineLater(flow);
+    });
+    await fleet.advanceBy(minutes(20));
+
+    expect(await select({ choice })).toMatchObject({ workflows: [{ id: 'a' }], leftOut: [] });
+  });
+
   it('skips an order that is forked after its selection', async () => {
     const { fleet, operations, select } = await withOrder(decline);
     const { workflows } = await select({ choice });

@@ -65,7 +65,7 @@ export async function previewRetries(
   for (const { workflow } of previews) {
     const { name, id, from } = workflow;
     const fork = forks.get(workflowKeyString(workflow));
-    const unasked = fork === undefined && isComplete ? workflow.unasked : 'fork';
+    const unasked = fork === undefined ? workflow.unasked : 'fork';
     if (fork !== undefined && from === undefined) {
       const remedy = 'To do that work a second time, set "from" (--from)';
       const problem = `has work that may still stand: ${describeFork(fork)}. ${remedy}`;

@@ -9,6 +9,7 @@ import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
 import { hasReceivedCancellation } from '../../workflow/records/received-cancellation.js';
+import { cancelCommandNameOf } from '../../workflow/replay/child-commands.js';
 import { findCut } from '../../workflow/rerun/cut.js';
 import { findFailurePoint } from '../../workflow/rerun/failure-point.js';
 import type { RerunChoice } from '../../workflow/rerun/rerun-request.js';
@@ -26,6 +27,8 @@ interface RerunChild {
   /** Whether it keeps its finished work. Otherwise it starts over, with all its own children. */
   readonly resumes: boolean;
   readonly isDetached: boolean;
+  /** The journal does not say which child a handle has cancelled, so this is set only if there is a call for each one. */
+  readonly isCancelledByParent: boolean;
   /** The failure that its parent has received while it was still going forward. */
   readonly earlyFailure: Failure | undefined;
   /** When its parent failed, was cancelled or ended, and so stopped its children. */
@@ -74,6 +77,10 @@ function childrenToRerun(history: WorkflowHistory, choice: RerunChoice | undefin
   const earlyFailures = new Map(
     journal.slice(0, stopIndex + 1).flatMap((entry) => (entry.kind === 'failed' ? [[entry.at, entry] as const] : [])),
   );
+  const commandsByName = Map.groupBy(journal.filter(isCommandEntry), ({ name }) => name);
+  const cancelsEach = (name: string): boolean =>
+    (commandsByName.get(cancelCommandNameOf(name))?.length ?? 0) >= starts.filter((each) => each.name === name).length;
+  const cancelledTypes = new Set([...new Set(starts.map(({ name }) => name))].filter(cancelsEach));
   return starts
     .filter(({ at }) => !kept.has(at))
     .map(({ at, name, child: id = '', awaits }) => ({
@@ -81,6 +88,7 @@ function childrenToRerun(history: WorkflowHistory, choice: RerunChoice | undefin
       parent: { name: record.name, id: record.id, status: record.status },
       resumes: at < firstRestarted && !completed.has(at),
       isDetached: awaits === 'start',
+      isCancelledByParent: cancelledTypes.has(name),
       earlyFailure: earlyFailures.get(at),
       parentStopMs: journal[stopIndex]?.atMs ?? Infinity,
     }));
@@ -106,12 +114,13 @@ async function judgeChild(operations: WorkflowOperations, child: RerunChild): Pr
 /** A child's history does not say who has cancelled it, so the order of events decides. */
 async function wasStoppedBySomebody(
   operations: WorkflowOperations,
-  { parent, isDetached, earlyFailure, parentStopMs }: RerunChild,
+  { parent, isDetached, isCancelledByParent, earlyFailure, parentStopMs }: RerunChild,
   { record, journal }: WorkflowHistory,
 ): Promise<boolean> {
   const { status, error, endedMs = Infinity } = record;
   // Whoever selects a terminated parent also asks for the children that ended with it.
   if (status === 'terminated') return parent.status !== 'terminated' || earlyFailure !== undefined;
+  if (isDetached && isCancelledByParent) return false;
   if (isDetached || earlyFailure !== undefined) {
     if (earlyFailure?.isStopped === true) return false;
     if (status === 'failed') return wasCancelled(operations, record);

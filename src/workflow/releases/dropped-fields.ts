@@ -3,6 +3,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { isDeepStrictEqual } from '../../system/deep-equal.js';
 import { JournalFormat } from '../replay/journal-format.js';
 import { findInputEntry, parseOnce } from '../values/parsed-values.js';
 import { fieldsOfSchema } from '../values/schema-shape.js';
@@ -23,9 +24,24 @@ export async function findDroppedField(schema: StandardSchemaV1, run: Run): Prom
   const current = await parseLeniently(schema, sent);
   if (current === undefined) return undefined;
   const dropped = findStrippedFields(schema, sent, current);
-  if (received === undefined) return dropped.find((path) => unknown.includes(path));
+  if (received === undefined) {
+    const field = dropped.find((path) => unknown.includes(path));
+    return field !== undefined && (await ignoresUnknownFields(schema, sent, current)) ? field : undefined;
+  }
   const neverReceived = new Set(findStrippedFields(schema, sent, received));
   return dropped.find((path) => !neverReceived.has(path));
+}
+
+/** A transform may read a field that its schema does not show, and pass it on under another name. */
+async function ignoresUnknownFields(schema: StandardSchemaV1, sent: unknown, output: unknown): Promise<boolean> {
+  const { fields } = fieldsOfSchema(schema);
+  if (Object.keys(fields).length === 0) return false;
+  const known = withKnownFields(sent, [fields]);
+  const without = await parseOnce(schema, known);
+  if ('problem' in without) return false;
+  if (isDeepStrictEqual(without.parsed?.value ?? known, output)) return true;
+  // A random default makes any two outputs differ, so the difference proves nothing.
+  return !isDeepStrictEqual(await parseLeniently(schema, sent), output);
 }
 
 /** Returns undefined if the code has yet to receive its input, or the journal does not say in which form it did. */

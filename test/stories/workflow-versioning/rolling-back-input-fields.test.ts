@@ -150,3 +150,37 @@ test('a later version may drop a field of the version that the sender had', asyn
 
   expect(await client.describe('order', 'a')).toMatchObject({ status: 'completed', result: { amount: 5_000 } });
 });
+
+const toCents = (given: unknown) => ({ cents: (given as { amount: number }).amount });
+
+test.each<[string, Schema]>([
+  ['a preprocess', z.preprocess(toCents, z.object({ cents: z.number() }))],
+  ['a transform of a loose object', z.looseObject({}).transform(toCents)],
+])('a run does not wait if %s reads the declared field under another name', async (_, older) => {
+  const { fleet, client, charges } = await afterRollback(older, Amount);
+  await start(client, { amount: 5 });
+  await fleet.advanceBy(minutes(1));
+
+  expect(charges).toEqual([{ cents: 5 }]);
+});
+
+test('a run waits although the schema has a random default', async () => {
+  let count = 0;
+  const { fleet, client, charges } = await afterRollback(Amount.extend({ note: z.number().default(() => ++count) }));
+  await start(client);
+  await fleet.advanceBy(minutes(1));
+
+  expect(charges).toEqual([]);
+});
+
+test('a rehearsal finds a schedule whose runs would wait', async () => {
+  const { fleet, client, deployAgain, releaseOf } = await afterRollback();
+  await deployAgain();
+  await client.schedules.set('order', 'monthly', { everyMs: hours(720), input: YEN });
+  await fleet.advanceBy(seconds(10));
+
+  const rehearsal = await fleet.operate(rehearse, releaseOf(Amount));
+
+  expect(rehearsal.ok).toBe(false);
+  expect(JSON.stringify(rehearsal.findings)).toContain('drops its input field');
+});

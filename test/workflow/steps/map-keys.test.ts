@@ -2,7 +2,7 @@
 import { minutes, seconds } from 'pulsework';
 import { rehearse } from 'pulsework/operations';
 import type { FleetRelease } from 'pulsework/testing';
-import { defineWorkflow, type MapOptions } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore, type MapOptions } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { running, startFleet } from '../../stories/support/story.js';
@@ -92,13 +92,14 @@ it.each<[string, Code, Code]>([
 it.each<[string, Code, Code]>([
   ['add', {}, { key: byId }],
   ['remove', { key: byId }, {}],
+  ['remove, if it is an array,', { key: ({ id }) => [id, 1] }, {}],
 ])('a deploy may %s the key of unchanged objects', async (_, before, after) => {
   expect(await deployHalfway(before, after)).toMatchObject({ isRehearsed: true, status: 'completed', paid: 'a b c d' });
 });
 
 it.each([
   ['is no function', 'id', '"key" must be a function'],
-  ['returns nothing', () => undefined, 'index 0: a key must be a string, a number or an object'],
+  ['returns nothing', () => undefined, 'index 0: a key must be a string, a number, an array or a plain object'],
   ['returns a function', () => byId, 'for the item at index 0'],
 ])('a key that %s blocks the run before its first item', async (_, key, problem) => {
   const paid: unknown[] = [];
@@ -109,6 +110,36 @@ it.each([
 
   expect((await fleet.workflows.describe('job', 'a'))?.error?.message).toContain(problem);
   expect(paid).toEqual([]);
+});
+
+it.each([
+  ['different items blocks the run before its first item', [{ n: 1 }, { n: 2 }], 'blocked', 0],
+  ['equal items is allowed', [{ n: 1 }, { n: 1 }], 'completed', 2],
+])('one key for %s', async (_, items, status, paidCount) => {
+  const paid: unknown[] = [];
+  const job = define('job', (flow) => flow.map('pay', items, (item) => paid.push(item), { key: () => 'same' }));
+  const fleet = await startFleet(running(job), { workers: 1 });
+  await fleet.workflows.start('job', { id: 'a', input: null });
+  await fleet.advanceBy(seconds(1));
+
+  expect([(await fleet.workflows.describe('job', 'a'))?.status, paid.length]).toEqual([status, paidCount]);
+});
+
+it('an object that finished on release 2.0 may change, as it could then', async () => {
+  const store = memoryWorkflowStore();
+  const write = store.write.bind(store);
+  store.write = (key, { entries, ...rest }) =>
+    write(key, { ...rest, entries: entries.map((entry) => ({ ...entry, isItemFixed: undefined })) });
+  const withToken = (token: string) =>
+    running(define('job', (flow) => flow.map('pay', [{ id: 'a', token }], () => 1).then(() => flow.signal('go'))));
+  const fleet = await startFleet(withToken('old'), { workers: 1, workflowStore: store });
+  await fleet.workflows.start('job', { id: 'a', input: null });
+  await fleet.advanceBy(seconds(1));
+  await fleet.deploy(withToken('new'));
+  await fleet.workflows.signal('job', 'a', 'go');
+  await fleet.advanceBy(seconds(1));
+
+  expect(await fleet.workflows.describe('job', 'a')).toMatchObject({ status: 'completed' });
 });
 
 it.each([
