@@ -69,12 +69,12 @@ it('the handler view counts each outcome and keeps 30 minutes of history', async
   expect(await attention()).toMatchObject([
     {
       title: 'charge: failing',
-      cause: '3 of 10 runs failed in the last minute. Latest error: invalid',
+      cause: '3 of 10 runs failed in the last minute. Most common error: busy',
       scope: 'worker',
     },
     {
       title: 'charge: 1 dead letter',
-      cause: 'Latest in this worker (possibly redriven or purged since): invalid',
+      cause: 'Most common recent error (possibly redriven or purged since): invalid',
       scope: 'subscription',
     },
   ]);
@@ -178,7 +178,7 @@ it('the overview names the dependency that is down', async () => {
   await world.clock.advanceBy(10_000);
 
   expect(await attention()).toMatchObject([
-    { level: 'error', cause: 'Waiting for bank to recover. Latest error: HTTP 503' },
+    { level: 'error', cause: 'Waiting for bank to recover. Most common error: HTTP 503' },
   ]);
 });
 

@@ -40,7 +40,7 @@ it('the dashboard totals the statistics of 200 workers with 30 handlers each, an
   await firstRequest;
 
   const page = await browser.open(context, plugin, '/');
-  await page.getByText('200 of 200 runs failed in the last minute. Latest error: card declined').waitFor();
+  await page.getByText('200 of 200 runs failed in the last minute. Most common error: card declined').waitFor();
   const stalled = page.getByRole('listitem').filter({ hasText: 'The broker connection is down' });
   expect(await stalled.innerText()).toMatch(/connection refused\s+1 of 201 workers$/);
   expect(JSON.stringify((await callApi(plugin, 'overview')).body).length).toBeLessThan(60_000);

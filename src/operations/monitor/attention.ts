@@ -37,8 +37,8 @@ export interface AttentionInputs {
   readonly deadLetters: ReadResult<readonly DeadLetterCount[] | undefined>;
   readonly workflows: ReadResult<readonly WorkflowProblem[]>;
   readonly workflowWaits?: readonly WaitRow[] | undefined;
-  /** The reason of a handler's latest permanent failure. */
-  readonly lastPermanentFailureOf: (handler: string) => string | undefined;
+  /** The most common reason of a handler's recent permanent failures. */
+  readonly deadLetterCauseOf: (handler: string) => string | undefined;
   /** Redacts a text that belongs to no single handler. */
   readonly redactText: (text: string) => string;
 }
@@ -197,12 +197,12 @@ function buildWorkflowItem({ workflow, status, count, isCapped, reason }: Workfl
 
 function buildDeadLetterItems(
   queue: DeadLetterCount,
-  { lastPermanentFailureOf, workerScope, handlers: all }: AttentionInputs,
+  { deadLetterCauseOf, handlers: all }: AttentionInputs,
 ): AttentionItem[] {
   const { topic, subscription, handlers, count = 0 } = queue;
   if (count === 0) return [];
   const handler = handlers.length === 1 ? handlers[0] : undefined;
-  const reason = handlers.map(lastPermanentFailureOf).find((each) => each !== undefined);
+  const reason = handlers.map(deadLetterCauseOf).find((each) => each !== undefined);
   return [
     {
       id: ['dead-letters', topic, subscription, ...handlers].join(' '),
@@ -211,7 +211,7 @@ function buildDeadLetterItems(
       cause:
         reason === undefined
           ? `Open ${localName(topic)} to see the errors.`
-          : `Latest in ${workerScope === 'worker' ? 'this' : 'one'} worker (possibly redriven or purged since): ${reason}`,
+          : `Most common recent error (possibly redriven or purged since): ${reason}`,
       scope: 'subscription',
       target: { view: 'dead-letters', handler },
     },

@@ -53,6 +53,11 @@ export class CachedRead<T> {
     return isOverdue ? { error: this.#result.error ?? NO_ANSWER } : this.#result;
   }
 
+  /** Makes the next call read again. */
+  expire(): void {
+    this.#expiresMs = Math.min(this.#expiresMs, this.#clock.elapsedMs());
+  }
+
   async #refresh(): Promise<void> {
     this.#result = await resultOf(this.#read());
     this.#expiresMs = this.#clock.elapsedMs() + this.#getMaxAgeMs(this.#result.value);

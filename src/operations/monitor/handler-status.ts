@@ -5,6 +5,7 @@ import { pluralizeCount } from '../../core/base/pluralize.js';
 import type { OutcomeCounts } from '../../runtime/hooks/outcome-counter.js';
 import type { AllWorkersPause } from '../../runtime/status/pause-state.js';
 import type { WorkerHandlerReport } from './combined-figures.js';
+import { mainFailureOf } from './main-failures.js';
 import type { HandlerStatus, SubscriptionFigures, SubscriptionSample, WorkerFigures, WorkerScope } from './types.js';
 
 const FAILING_RATIO_THRESHOLD = 0.1;
@@ -33,7 +34,7 @@ type DetectedStatus = Omit<HandlerStatus, 'scope'> | undefined;
 type HandlerMetrics = Pick<WorkerFigures, 'health' | 'lastMinute' | 'perSecond'>;
 
 interface FailureReasons {
-  readonly lastFailure: string | undefined;
+  readonly mainFailure: string | undefined;
   /** The failure of one blocked key. */
   readonly blockedKeyReason: string | undefined;
 }
@@ -80,7 +81,7 @@ export function compareByUrgency(a: { readonly status: HandlerStatus }, b: { rea
 
 function statusFromWorkerReports({ sources, worker, pause }: StatusInputs): DetectedStatus {
   const conditionOf = (figures: HandlerMetrics, reports: readonly WorkerHandlerReport[]): DetectedStatus => {
-    const failures = latestFailureReasons(reports);
+    const failures = failureReasonsOf(reports);
     return detectStopped(figures, failures) ?? detectFailingOrSlow(figures, failures);
   };
   const combined = worker && conditionOf(worker, sources);
@@ -99,10 +100,9 @@ function statusFromWorkerReports({ sources, worker, pause }: StatusInputs): Dete
   };
 }
 
-function latestFailureReasons(sources: readonly WorkerHandlerReport[]): FailureReasons {
-  const latest = sources.flatMap(({ recentFailures }) => recentFailures[0] ?? []).sort((a, b) => b.atMs - a.atMs);
+function failureReasonsOf(sources: readonly WorkerHandlerReport[]): FailureReasons {
   const blocked = sources.find(({ blockedKeys }) => blockedKeys.rows.length > 0);
-  return { lastFailure: latest[0]?.reason || undefined, blockedKeyReason: blocked?.blockedKeys.rows[0]?.reason };
+  return { mainFailure: mainFailureOf(sources), blockedKeyReason: blocked?.blockedKeys.rows[0]?.reason };
 }
 
 function pausedStatus({ reason }: AllWorkersPause, sources: readonly WorkerHandlerReport[]): DetectedStatus {
@@ -112,22 +112,22 @@ function pausedStatus({ reason }: AllWorkersPause, sources: readonly WorkerHandl
   return { level: 'warning', label: 'Paused', cause };
 }
 
-function detectStopped({ health }: HandlerMetrics, { lastFailure, blockedKeyReason }: FailureReasons): DetectedStatus {
+function detectStopped({ health }: HandlerMetrics, { mainFailure, blockedKeyReason }: FailureReasons): DetectedStatus {
   const { state, reason, pausedBy, dependenciesDown, blocked, fullKey } = health;
   if (state === 'draining') return { level: 'warning', label: 'Draining', cause: 'The worker is shutting down.' };
   if (dependenciesDown.length > 0) {
-    const cause = appendLatestError(`Waiting for ${dependenciesDown.join(', ')} to recover.`, lastFailure);
+    const cause = appendMainError(`Waiting for ${dependenciesDown.join(', ')} to recover.`, mainFailure);
     return { level: 'error', label: 'Dependency down', cause };
   }
   if (pausedBy.includes('broad-failure')) {
-    const cause = appendLatestError('The handler is paused because most messages fail.', lastFailure);
+    const cause = appendMainError('The handler is paused because most messages fail.', mainFailure);
     return { level: 'error', label: 'Circuit open', cause };
   }
   if (blocked > 0) {
     const summary = describeBlockedMessages(health, blockedKeyReason !== undefined);
     const cause =
       blockedKeyReason === undefined
-        ? appendLatestError(summary, lastFailure)
+        ? appendMainError(summary, mainFailure)
         : `${summary} ${blocked > 1 ? 'For example' : 'Error'}: ${blockedKeyReason}`;
     return { level: 'error', label: 'Blocked', cause };
   }
@@ -150,14 +150,14 @@ function describeBlockedMessages({ blocked, pausedBy }: WorkerFigures['health'],
 
 function detectFailingOrSlow(
   { health, lastMinute, perSecond }: HandlerMetrics,
-  { lastFailure }: FailureReasons,
+  { mainFailure }: FailureReasons,
 ): DetectedStatus {
   const [failures, runs] = countFailuresAndRuns(lastMinute);
   const [failureRate, runRate] = countFailuresAndRuns(perSecond);
   // The rates show a new failure before it makes up a tenth of the minute.
   if (failures > 0 && (failures >= FAILING_RATIO_THRESHOLD * runs || failureRate > FAILING_RATIO_THRESHOLD * runRate)) {
     const cause = `${failures.toLocaleString('en-US')} of ${pluralizeCount(runs, 'run')} failed in the last minute.`;
-    return { level: 'warning', label: 'Failing', cause: appendLatestError(cause, lastFailure) };
+    return { level: 'warning', label: 'Failing', cause: appendMainError(cause, mainFailure) };
   }
   const { oldestRunMs = 0 } = health;
   if (oldestRunMs < SLOW_RUN_THRESHOLD_MS) return undefined;
@@ -242,6 +242,6 @@ function backlogsInTrendWindow(history: readonly SubscriptionSample[]): [number,
   return first === undefined || middle === undefined || last === undefined ? undefined : [first, middle, last];
 }
 
-function appendLatestError(text: string, error: string | undefined): string {
-  return error === undefined ? text : `${text} Latest error: ${error}`;
+function appendMainError(text: string, error: string | undefined): string {
+  return error === undefined ? text : `${text} Most common error: ${error}`;
 }

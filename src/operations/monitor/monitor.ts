@@ -16,6 +16,7 @@ import { CachedRead, type ReadResult } from './cached-read.js';
 import { FormerRetryTopicCache } from './former-retry-topic-cache.js';
 import { mergeReportFigures, mergeReportLists } from './combined-figures.js';
 import { compareByUrgency } from './handler-status.js';
+import { mainPermanentFailureOf } from './main-failures.js';
 import { judgeOutbox, type StoredBacklog } from './outbox-figures.js';
 import { createStatsReader, type TopicStatsReader } from './topic-stats.js';
 import type {
@@ -131,10 +132,8 @@ export class Monitor {
     const { brokerStatsPoll, deadLetters, workerSnapshot, connectionError } = readings;
     const { plans } = this.#options.getStartPlan();
     const handlers = plans.map((plan) => this.#summarizeHandler(plan, readings)).sort(compareByUrgency);
-    const finalFailureOf = (handler: string): string | undefined =>
-      plans
-        .flatMap((plan) => (plan.name === handler ? workerSnapshot.reportsOf(plan) : []))
-        .find(({ finalFailure }) => finalFailure !== undefined)?.finalFailure;
+    const deadLetterCauseOf = (handler: string): string | undefined =>
+      mainPermanentFailureOf(plans.flatMap((plan) => (plan.name === handler ? workerSnapshot.reportsOf(plan) : [])));
     const redactText = (text: string): string => redactAndTruncate(text, plans);
     const outbox = judgeOutbox(stored, workerSnapshot.outboxes, redactText);
     const handlerWaits = handlers.flatMap((handler) => {
@@ -152,7 +151,7 @@ export class Monitor {
       outbox,
       connectionError,
       redactText,
-      lastPermanentFailureOf: finalFailureOf,
+      deadLetterCauseOf,
       workerScope: this.#availableData.workerScope,
       statusReadError: workerSnapshot.error,
       brokerError: brokerStatsPoll.error ?? brokerStatsPoll.value?.errorByHandler.values().next().value,
@@ -211,6 +210,11 @@ export class Monitor {
       error: probe?.error ?? error,
       workers: buildWorkerRows(workers),
     };
+  }
+
+  /** For after an operator's change, whose result they expect to see. */
+  expireCounts(): void {
+    for (const read of [this.#deadLetterCounts, this.#workflowProblems, this.#workflowSummaries]) read.expire();
   }
 
   close(): void {

@@ -5,6 +5,7 @@ import { handlerIdentityOf, isSameHandler } from '../../runtime/status/handler-i
 import type { HandlerIdentity } from '../../runtime/status/report-types.js';
 import { handlerLabelOf } from '../handler-labels.js';
 import { buildAttentionItems } from '../monitor/attention.js';
+import { mainPermanentFailureOf } from '../monitor/main-failures.js';
 import { reportedBacklogHistory, trendOf, type BacklogTrend } from '../monitor/backlog-trend.js';
 import type { WorkerHandlerReport } from '../monitor/combined-figures.js';
 import { compareByUrgency } from '../monitor/handler-status.js';
@@ -58,10 +59,10 @@ export function assessStatus<Row extends HandlerRow>(rows: readonly Row[], input
     connectionError: undefined,
     statusReadError: undefined,
     redactText: (text) => redactAndTruncate(text, plans),
-    lastPermanentFailureOf: (handler) =>
-      plans
-        .flatMap((plan) => (plan.name === handler ? reportsOf(handlerIdentityOf(plan)) : []))
-        .find(({ finalFailure }) => finalFailure !== undefined)?.finalFailure,
+    deadLetterCauseOf: (handler) =>
+      mainPermanentFailureOf(
+        plans.flatMap((plan) => (plan.name === handler ? reportsOf(handlerIdentityOf(plan)) : [])),
+      ),
   });
   const waiting = [...assessed.flatMap(buildHandlerWaits), ...(workflowWaits ?? [])];
   return { handlers: assessed.map(({ shown }) => shown), waiting, problems };

@@ -3,6 +3,7 @@ import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
+import { mostCommonReason } from '../../runtime/status/common-reasons.js';
 
 /** A store counts only unfinished workflows, so failed ones are listed up to this number. */
 const MAX_COUNTED_WORKFLOWS = 20;
@@ -14,7 +15,7 @@ export interface ProblemWorkflowGroup {
   readonly count: number;
   /** Whether there are more than `count`. */
   readonly isCapped: boolean;
-  /** The redacted error of one of them. */
+  /** The most common error of the newest of them, redacted. */
   readonly reason: string | undefined;
   /** When the last of the counted workflows ended or, if they are unfinished, started. */
   readonly lastMs: number;
@@ -34,8 +35,9 @@ export async function listProblemGroups(workflows: SearchableWorkflows): Promise
     for (const name of workflows.workflowNames) {
       const page = all.hasMore ? await workflows.search({ name, status, limit: MAX_COUNTED_WORKFLOWS }) : all;
       const records = page.records.filter((record) => record.name === name);
-      if (records[0] === undefined) continue;
-      const reason = records[0].error && redactText(records[0].error.message, workflows.redactRuleFor(name));
+      if (records.length === 0) continue;
+      const common = mostCommonReason(records.map(({ error }) => ({ reason: error?.message ?? '', count: 1 })));
+      const reason = common && redactText(common.reason, workflows.redactRuleFor(name));
       const lastMs = Math.max(...records.map(({ endedMs, runStartedMs }) => endedMs ?? runStartedMs));
       const counts = page.hasMore && status !== 'failed' ? await workflows.countUnfinished([name]) : [];
       const total = counts.reduce((sum, each) => sum + (each.status === status ? each.count : 0), 0);

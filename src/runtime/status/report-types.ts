@@ -5,6 +5,7 @@ import type { EventType } from '../../core/handler/routing.js';
 import type { TriggerSignal } from '../../core/handler/trigger-traits.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 import type { FullBuffer } from '../schedule/full-buffer.js';
+import type { CountedReason } from './common-reasons.js';
 
 export interface LatencySummary {
   readonly p50Ms: number;
@@ -110,6 +111,10 @@ export interface HandlerReport extends HandlerIdentity {
   readonly outputs: readonly string[];
   /** The reason of the latest permanent failure, for an hour. */
   readonly finalFailure: string | undefined;
+  /** The most common reason of the last minute. A worker of 2.0.0 does not report it. */
+  readonly commonFailure?: CountedReason | undefined;
+  /** The same for the permanent failures of the last hour. */
+  readonly commonFinalFailure?: CountedReason | undefined;
   /** Newest first. */
   readonly recentFailures: readonly RecentFailure[];
   /** Earliest first. */

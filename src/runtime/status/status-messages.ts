@@ -89,6 +89,8 @@ const isHandlerReport = objectGuard({
   latency: objectGuard({ maxMs: isNumber, counts: listOf(isNumber) }),
   outputs: listOf(isString),
   finalFailure: optional(isString),
+  commonFailure: optional(objectGuard({ reason: isString, count: isNumber })),
+  commonFinalFailure: optional(objectGuard({ reason: isString, count: isNumber })),
   recentFailures: listOf(
     objectGuard({
       ...MESSAGE_REFERENCE_FIELDS,

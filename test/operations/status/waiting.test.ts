@@ -341,11 +341,11 @@ it("the dead letters of each handler are explained by that handler's own failure
   expect(problems.filter(({ id }) => id.startsWith('dead-letters'))).toMatchObject([
     {
       title: 'archive: 1 dead letter',
-      cause: 'Latest in one worker (possibly redriven or purged since): archive is closed',
+      cause: 'Most common recent error (possibly redriven or purged since): archive is closed',
     },
     {
       title: 'mailer: 1 dead letter',
-      cause: 'Latest in one worker (possibly redriven or purged since): mailer is closed',
+      cause: 'Most common recent error (possibly redriven or purged since): mailer is closed',
     },
   ]);
 });

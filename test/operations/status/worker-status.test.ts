@@ -102,7 +102,10 @@ it('the status lists every worker with its version, and adds up outcomes, latenc
   expect(workers.map(({ version, state }) => `${version} ${state}`).sort()).toEqual(['1.0.0 running', '1.1.0 running']);
   expect(handlers).toMatchObject([
     {
-      status: { label: 'Failing', cause: expect.stringContaining('Latest error: key [redacted] is busy') as unknown },
+      status: {
+        label: 'Failing',
+        cause: expect.stringContaining('Most common error: key [redacted] is busy') as unknown,
+      },
       figures: { workers: 2, totals: { succeeded: 30, retried: 10 }, waitingRetries: 10, latency: { maxMs: 400 } },
     },
   ]);

@@ -85,7 +85,7 @@ describe('the status of a handler', () => {
   });
 
   it.each([
-    ['declined', '1 of 1 run failed in the last minute. Latest error: declined'],
+    ['declined', '1 of 1 run failed in the last minute. Most common error: declined'],
     ['', '1 of 1 run failed in the last minute.'],
   ])('names the latest error "%s" unless its text has expired', (reason, cause) => {
     const lastMinute = { ...NO_OUTCOMES, failed: 1 };

@@ -159,7 +159,7 @@ describe('the problems of workflows', () => {
       connectionError: undefined,
       statusReadError: undefined,
       brokerError: undefined,
-      lastPermanentFailureOf: () => undefined,
+      deadLetterCauseOf: () => undefined,
       redactText: String,
     });
 
