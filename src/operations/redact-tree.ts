@@ -1,6 +1,7 @@
 // Applies one `redact` rule to a tree of JSON values. Parts without a match are shared, and no object is kept for each item.
 import { redactBytes, redactText, type Redact } from '../core/outcome/redaction.js';
 import { RawJsonNumber } from '../schemas/lossless-json-codec.js';
+import { maskText } from './mask-text.js';
 
 /** A few milliseconds of work. */
 const CHARS_PER_EVENT_LOOP_TURN = 200_000;
@@ -61,7 +62,7 @@ function redactScalar(original: unknown, rule: Redact): RedactionResult {
   if (original instanceof RedactableBytes) return { value: original.redact(rule), rest: '"…"' };
   if (original instanceof RawJsonNumber) return { value: original, rest: original.text };
   if (typeof original !== 'string') return { value: original, rest: String(original) };
-  const value = redactText(original, rule);
+  const value = maskText(original, rule);
   return { value, rest: JSON.stringify(value === original ? value : '…') };
 }
 

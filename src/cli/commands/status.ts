@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { endsWithin } from '../../core/base/waits.js';
+import { maskTexts } from '../../operations/masked-texts.js';
 import type { ReadResult } from '../../operations/monitor/cached-read.js';
 import { judgeOutbox, readOutboxBacklog, type StoredBacklog } from '../../operations/monitor/outbox-figures.js';
 import type { OutboxFigures } from '../../operations/monitor/types.js';
@@ -16,6 +17,7 @@ import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import { systemClock } from '../../system/system-clock.js';
 import type { Cli } from '../cli.js';
 import { EXIT } from '../exit-codes.js';
+import { readDisplayRule } from '../masking.js';
 import { printStatus, type CheckedHandler } from '../status-output.js';
 import { reportMissingConsumerCheck, watchWorkers } from '../worker-watch.js';
 
@@ -43,7 +45,8 @@ export function addStatusCommand(program: Command, cli: Cli): void {
         takeRemoteReadings(config, plans, watch.channel.transport),
       ]);
       const result = { workers, ...assessStatus(handlers, { ...readings, workers: reporting, plans, outbox }), outbox };
-      cli.printResult(result, () => printStatus(cli.out, result));
+      const rule = await readDisplayRule(cli);
+      cli.printResult(result, () => printStatus(cli.out, maskTexts(result, rule)));
       if (config.workflows?.store.name === 'memory') {
         cli.out.printToStderr("The workflows were not checked, because their store is in the worker's memory.");
       } else if (plans.length === 0) {

@@ -2,11 +2,15 @@
 import type { Command } from 'commander';
 import { DEAD_LETTER_PROPERTIES } from '../../core/outcome/dead-letter.js';
 import { CAUSE_CHAIN_PROPERTY } from '../../core/outcome/failure-properties.js';
+import { MASKS_FINGERPRINTS } from '../../operations/dead-letters/query.js';
 import type { DeadLetter } from '../../operations/dead-letters/types.js';
+import { maskText } from '../../operations/mask-text.js';
+import { maskTexts } from '../../operations/masked-texts.js';
 import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { Cli } from '../cli.js';
 import { CliError } from '../exit-codes.js';
 import { toJson } from '../../operations/json-text.js';
+import { readDisplayRule } from '../masking.js';
 import type { Output } from '../output.js';
 import {
   formatDeadLetterCount,
@@ -44,9 +48,11 @@ export function addReadCommands(group: Command, cli: Cli): void {
 async function list(cli: Cli, flags: SelectionFlags): Promise<void> {
   const rows: (string | undefined)[][] = [];
   const flush = (): void => cli.out.printTable(['ID', 'FAILED', 'HANDLER', 'CAUSE', 'KEY', 'REASON'], rows.splice(0));
+  const rule = await readDisplayRule(cli);
   let count = 0;
   for await (const letter of (await openDeadLetters(cli)).list(queryFromFlags(cli, flags))) {
-    const { id, failedAtMs, handler, cause, key, reason } = letter;
+    const { id, failedAtMs, handler } = letter;
+    const { cause, key, reason } = maskTexts({ cause: letter.cause, key: letter.key, reason: letter.reason }, rule);
     count += 1;
     cli.printResult(
       letter,
@@ -112,7 +118,9 @@ function printLetter(out: Output, letter: DeadLetter): void {
 }
 
 async function printDeadLetterGroups(cli: Cli, flags: SelectionFlags): Promise<void> {
-  const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(queryFromFlags(cli, flags));
+  const query = { ...queryFromFlags(cli, flags), ...(!cli.isJsonOutput && { [MASKS_FINGERPRINTS]: true }) };
+  const { groups: found, ungrouped } = await (await openDeadLetters(cli)).groups(query);
+  const rule = await readDisplayRule(cli);
   if (found.length === 0) cli.out.printToStderr(NO_MATCHES_TEXT);
   else if (cli.isJsonOutput) for (const group of found) cli.out.printJson(group);
   else {
@@ -121,11 +129,11 @@ async function printDeadLetterGroups(cli: Cli, flags: SelectionFlags): Promise<v
       found.map(({ count, handler, cause, lastFailedAtMs, exampleId, fingerprint, reason }) => [
         count,
         truncateCell(handler, MAX_HANDLER_NAME_LENGTH),
-        truncateCell(cause),
+        truncateCell(maskText(cause, rule)),
         formatIsoTime(lastFailedAtMs),
         exampleId,
         fingerprint,
-        truncateCell(reason),
+        truncateCell(reason && maskText(reason, rule)),
       ]),
     );
   }

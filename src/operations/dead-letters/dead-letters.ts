@@ -10,7 +10,7 @@ import { LetterImport } from './letter-import.js';
 import { LetterGrouper } from './letter-grouper.js';
 import { LocalHandlers } from './local-handlers.js';
 import { LetterPayloadCodec } from './letter-payload-codec.js';
-import { checkQuery } from './query.js';
+import { MASKS_FINGERPRINTS, checkQuery } from './query.js';
 import { Redrive } from './redrive.js';
 import { MessageCopyPublisher } from '../../core/client/message-copies.js';
 import { Scan } from './scan.js';
@@ -130,7 +130,7 @@ export class DeadLetters {
   /** Counts letters by handler, cause and fingerprint. @throws the reason of `signal` if it aborts. */
   async groups(query: DeadLetterQuery = {}): Promise<DeadLetterGroups> {
     checkQuery('groups', query);
-    const grouping = new LetterGrouper();
+    const grouping = new LetterGrouper({ masksFingerprints: MASKS_FINGERPRINTS in query });
     for await (const letter of this.#readMatchingLetters(query)) grouping.add(letter);
     return grouping.result();
   }

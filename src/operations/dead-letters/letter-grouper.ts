@@ -7,11 +7,17 @@ const MAX_GROUPS = 10_000;
 
 export class LetterGrouper {
   readonly #groups: Map<string, { -readonly [K in keyof DeadLetterGroup]: DeadLetterGroup[K] }> = new Map();
+  readonly #masksFingerprints: boolean;
   #ungroupedCount = 0;
+
+  constructor({ masksFingerprints = false } = {}) {
+    this.#masksFingerprints = masksFingerprints;
+  }
 
   /** Returns the letter's group, which later calls update, or undefined if there are too many groups. */
   add(letter: StoredLetter): DeadLetterGroup | undefined {
-    const { handler, cause, fingerprint, failedAtMs } = letter;
+    const { handler, cause, failedAtMs } = letter;
+    const fingerprint = this.#masksFingerprints ? letter.redactedFingerprint : letter.fingerprint;
     const { topic } = letter.queue;
     const key = `${topic}\n${handler}\n${cause}\n${fingerprint}`;
     const group = this.#groups.get(key);

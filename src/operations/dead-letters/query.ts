@@ -4,11 +4,12 @@ import { checkOptionsArgument, option, type OptionTable } from '../../core/base/
 import { OptionChecker } from '../../core/base/options.js';
 import { isValidTime, toDate } from '../../core/base/temporal.js';
 import { parseMessageId } from '../../core/message/message-id.js';
-import { redactText, type Redact } from '../../core/outcome/redaction.js';
+import type { Redact } from '../../core/outcome/redaction.js';
 import { truncateLetterText, type StoredLetter } from './stored-letter.js';
 import type { DeadLetter, DeadLetterQuery, PurgeOptions, RedriveOptions, RedriveRoute } from './types.js';
 import { escapeText } from '../escape-text.js';
 import { loggedIdsOf } from '../trace-id.js';
+import { maskText } from '../mask-text.js';
 
 export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic', 'source'];
 
@@ -17,6 +18,9 @@ export const REDRIVE_ROUTES: readonly RedriveRoute[] = ['handler', 'retry-topic'
  * other search must find a letter whatever the other handlers hide.
  */
 export const SEARCHES_MASKED_TEXT: unique symbol = Symbol('searches masked text');
+
+/** Makes `groups` return each fingerprint masked. It is derived from the masked reason, which a caller cannot do. */
+export const MASKS_FINGERPRINTS: unique symbol = Symbol('masks fingerprints');
 
 const EXACT_MATCH_FILTER_NAMES = ['handler', 'cause', 'key'] as const;
 const FILTER_NAMES = [...EXACT_MATCH_FILTER_NAMES, 'keys', 'fingerprint', 'search', 'ids', 'since', 'until'] as const;
@@ -123,8 +127,10 @@ export function createLetterMatcher(query: DeadLetterQuery): (letter: StoredLett
 }
 
 /** Also accepts the fingerprint as a table prints it. */
-function hasFingerprint({ storedFingerprint, fingerprint }: StoredLetter, wanted: string): boolean {
-  return wanted === storedFingerprint || wanted === fingerprint || wanted === escapeText(fingerprint).trim();
+function hasFingerprint(letter: StoredLetter, wanted: string): boolean {
+  const isWanted = (text: string): boolean => wanted === text || wanted === escapeText(text).trim();
+  if (wanted === letter.storedFingerprint || isWanted(letter.fingerprint)) return true;
+  return letter.redactRule !== undefined && isWanted(letter.redactedFingerprint);
 }
 
 export interface SearchedFields extends Pick<DeadLetter, 'id' | 'key' | 'reason'> {
@@ -134,7 +140,7 @@ export interface SearchedFields extends Pick<DeadLetter, 'id' | 'key' | 'reason'
 
 export function searchedFields(letter: StoredLetter, rule: Redact | undefined): SearchedFields {
   const { id, key, reason } = letter;
-  const shown = (text: string): string => truncateLetterText(redactText(text, rule));
+  const shown = (text: string): string => truncateLetterText(maskText(text, rule));
   return {
     id,
     loggedIds: [letter.originId, ...loggedIdsOf(letter.message.properties)].map(shown),
