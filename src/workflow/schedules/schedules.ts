@@ -32,6 +32,13 @@ export interface ScheduleDescription extends ScheduleOptions {
   readonly error?: string | undefined;
 }
 
+/** Identifies a command, so that the store ignores its repeat. @internal */
+export interface ScheduleCall {
+  readonly atMs: number;
+  /** Letters and digits. */
+  readonly unique: string;
+}
+
 export interface SchedulesDependencies {
   readonly records: WorkflowRecords;
   readonly logger: Pick<Logger, 'warn'>;
@@ -98,8 +105,13 @@ export class Schedules {
    * @throws WorkflowError WORKFLOW_NOT_FOUND
    */
   async trigger(workflow: WorkflowReference, id: string): Promise<string> {
-    const workflowId = `${workflowIdForTick(id, this.#deps.now())}-manual-${this.#deps.newId()}`;
-    await this.#sendCommandIfExists(scheduleKey(workflow, id), { kind: 'trigger', workflowId });
+    return this.triggerOnce(workflow, id, this.#newCall());
+  }
+
+  /** Like `trigger`, but a repeated call starts no second workflow. @internal */
+  async triggerOnce(workflow: WorkflowReference, id: string, call: ScheduleCall): Promise<string> {
+    const workflowId = `${workflowIdForTick(id, call.atMs)}-manual-${call.unique}`;
+    await this.#sendCommandIfExists(scheduleKey(workflow, id), { kind: 'trigger', workflowId }, call);
     return workflowId;
   }
 
@@ -170,21 +182,23 @@ export class Schedules {
     return config !== undefined && records.scheduleConfigs.isLive(announcedConfigOf(config));
   }
 
-  async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction): Promise<void> {
+  async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction, call?: ScheduleCall): Promise<void> {
     if ((await this.#read(key)) === undefined) {
       throw new WorkflowError(
         'WORKFLOW_NOT_FOUND',
         `${describeSchedule({ ...key, name: workflowOfRecord(key) })} was not found`,
       );
     }
-    await this.#sendCommand(key, action);
+    await this.#sendCommand(key, action, call);
   }
 
-  async #sendCommand(key: WorkflowKey, action: ScheduleAction): Promise<void> {
-    const command = { ...action, atMs: this.#deps.now() };
-    const unique = this.#deps.newId();
-    await sendScheduleCommand(this.#deps.records, key, command, unique);
+  async #sendCommand(key: WorkflowKey, action: ScheduleAction, { atMs, unique } = this.#newCall()): Promise<void> {
+    await sendScheduleCommand(this.#deps.records, key, { ...action, atMs }, unique);
     this.#deps.wake(key);
+  }
+
+  #newCall(): ScheduleCall {
+    return { atMs: this.#deps.now(), unique: this.#deps.newId() };
   }
 }
 
