@@ -2,7 +2,6 @@
 import type { VNode } from 'preact';
 import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { Badge, Card, Time, type Tone } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
@@ -61,7 +60,7 @@ function Entry({ change }: { change: RedriveOrPurgeJob }): VNode {
         <Action
           label={`Cancel ${action}`}
           disabled={state === 'cancelling'}
-          run={() => post('dead-letters/cancel', { change: id })}
+          run={(_, post) => post('dead-letters/cancel', { change: id })}
         />
       )}
     </li>

@@ -8,7 +8,7 @@ import type {
 } from '../../src/operations/dead-letters/browsing/types.js';
 import type { HandlerSummary } from '../../src/operations/monitor/types.js';
 import { Action, Dialog } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import { createPost, type Post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { HandlerEffects } from '../frame/handler-effects.js';
 import { Facts, Field, Loaded, Notice } from '../frame/layout.js';
@@ -29,16 +29,16 @@ interface ButtonProps {
 export function ChangeButtons({ target, noun = '', payload, onConfirmed }: ButtonProps): VNode {
   const [prepared, setPrepared] = useState<RedriveOrPurgeJob>();
   const [draft, setDraft] = useState(payload);
-  const prepare = async (request: RedriveOrPurgeRequest): Promise<void> =>
+  const prepare = async (post: Post, request: RedriveOrPurgeRequest): Promise<void> =>
     setPrepared(await post<RedriveOrPurgeJob>('dead-letters/prepare', { ...target, ...request }));
   return (
     <>
-      <Action label={`Redrive ${noun}`.trim()} kind="primary" run={() => prepare({ action: 'redrive' })} />
+      <Action label={`Redrive ${noun}`.trim()} kind="primary" run={(_, post) => prepare(post, { action: 'redrive' })} />
       {payload !== undefined && (
         <Action
           label="Edit and redrive"
           confirm={{ title: 'Edit the payload', label: 'Continue' }}
-          run={() => prepare({ action: 'redrive', payload: draft })}
+          run={(_, post) => prepare(post, { action: 'redrive', payload: draft })}
         >
           <Field
             label="New payload"
@@ -54,7 +54,7 @@ export function ChangeButtons({ target, noun = '', payload, onConfirmed }: Butto
           </Field>
         </Action>
       )}
-      <Action label={`Purge ${noun}`.trim()} kind="danger" run={() => prepare({ action: 'purge' })} />
+      <Action label={`Purge ${noun}`.trim()} kind="danger" run={(_, post) => prepare(post, { action: 'purge' })} />
       {prepared && (
         <Confirmation
           key={prepared.id}
@@ -83,11 +83,11 @@ function Confirmation({ prepared, onConfirmed, onClose }: ConfirmationProps): VN
   // An abandoned count would hold the topic until it ends.
   useEffect(
     () => () => {
-      if (isCounting.current) post('dead-letters/cancel', { change: id }).catch(() => undefined);
+      if (isCounting.current) createPost()('dead-letters/cancel', { change: id }).catch(() => undefined);
     },
     [id],
   );
-  const confirm = async (form: FormData): Promise<void> => {
+  const confirm = async (form: FormData, post: Post): Promise<void> => {
     const ratePerSecond = Number(form.get('rate')) || undefined;
     const maxDeliveries = Number(form.get('attempts')) || undefined;
     const allowReordering = form.has('allowReordering');

@@ -1,7 +1,7 @@
 // Buttons that change something, their confirmation dialogs, and the messages that report the result.
 import type { ComponentChildren, VNode } from 'preact';
 import { useCallback, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { messageOf } from './api.js';
+import { createPost, messageOf, type Post } from './api.js';
 import { Notice, type Tone } from './layout.js';
 import { BlockConfirmation } from './preview.js';
 import { useSession } from './session.js';
@@ -54,7 +54,7 @@ function useTask(onError: (message: string) => void): readonly [boolean, (task: 
 
 interface ActionProps {
   readonly label: string;
-  readonly run: (form: FormData) => unknown;
+  readonly run: (form: FormData, post: Post) => unknown;
   /** The message after a success. */
   readonly done?: string | undefined;
   readonly kind?: Kind | undefined;
@@ -69,8 +69,8 @@ export function Action({ label, run, done, kind, disabled, confirm, children }: 
   const [asking, setAsking] = useState(false);
   const [busy, start] = useTask((message) => toast(message, 'bad'));
   if (useSession().readOnly) return null;
-  const perform = async (form = new FormData()): Promise<void> => {
-    await run(form);
+  const perform = async (form = new FormData(), post = createPost()): Promise<void> => {
+    await run(form, post);
     if (done !== undefined) toast(done);
   };
   const click = ({ detail: clicks }: MouseEvent): void => {
@@ -104,7 +104,7 @@ interface DialogProps {
   readonly kind?: Kind | undefined;
   readonly disabled?: boolean | undefined;
   /** The dialog closes when this resolves, and shows the error if it rejects. */
-  readonly onConfirm: (form: FormData) => unknown;
+  readonly onConfirm: (form: FormData, post: Post) => unknown;
   readonly onClose: () => void;
   readonly children?: ComponentChildren;
 }
@@ -129,11 +129,29 @@ function ignoreRepeatedClick(event: MouseEvent): void {
   if (event.detail > 1) event.preventDefault();
 }
 
+/** A page removes a dialog whose subject has changed. Its error then becomes a toast, or it would look like a success. */
+function useDialogError(): readonly [string | undefined, (error: string | undefined) => void] {
+  const [error, setError] = useState<string>();
+  const latest = useRef<string | undefined>(undefined);
+  useLayoutEffect(
+    () => () => {
+      if (latest.current !== undefined) toast(latest.current, 'bad');
+    },
+    [],
+  );
+  const update = (next: string | undefined): void => {
+    latest.current = next;
+    setError(next);
+  };
+  return [error, update];
+}
+
 /** A modal form. It cannot be confirmed while a `Preview` among its children is loading. */
 export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose, children }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
-  const [error, setError] = useState<string>();
+  const [post] = useState(createPost);
+  const [error, setError] = useDialogError();
   const [busy, start] = useTask((message) => (dialog.current?.open ? setError(message) : toast(message, 'bad')));
   const [blockCount, setBlockCount] = useState(0);
   const block = useCallback(() => {
@@ -145,6 +163,7 @@ export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose
   // The native close event comes a frame later, when the user may already have reopened the dialog.
   const close = (): void => {
     if (dialog.current === null) return;
+    setError(undefined);
     dialog.current.close();
     onClose();
   };
@@ -153,7 +172,7 @@ export function Dialog({ title, confirmLabel, kind, disabled, onConfirm, onClose
     event.stopPropagation();
     start(async () => {
       setError(undefined);
-      await onConfirm(new FormData(event.target as HTMLFormElement));
+      await onConfirm(new FormData(event.target as HTMLFormElement), post);
       close();
     });
   };

@@ -26,12 +26,21 @@ export async function get<T>(path: string, query?: Query, signal?: AbortSignal):
   return (await response.json()) as T;
 }
 
-export async function post<T = unknown>(path: string, body: object = {}): Promise<T> {
-  try {
-    return (await (await send(path, { method: 'POST', body: JSON.stringify(body) })).json()) as T;
-  } finally {
-    changes.set(changes.value + 1);
-  }
+/** @param part tells apart the requests of a change that is sent in parts */
+export type Post = <T = unknown>(path: string, body?: object, part?: number) => Promise<T>;
+
+/** Each dialog has its own function, whose requests have one id. The server answers a repeat without a second change. */
+export function createPost(): Post {
+  // `randomUUID` needs HTTPS.
+  const id = Array.from(crypto.getRandomValues(new Uint32Array(3)), (number) => number.toString(36)).join('');
+  return async <T>(path: string, body: object = {}, part?: number): Promise<T> => {
+    const requestId = part === undefined ? id : `${id}_${part}`;
+    try {
+      return (await (await send(path, { method: 'POST', body: JSON.stringify({ ...body, requestId }) })).json()) as T;
+    } finally {
+      changes.set(changes.value + 1);
+    }
+  };
 }
 
 /** A plain link could not send the token. */

@@ -3,7 +3,6 @@ import type { VNode } from 'preact';
 import type { MessageChoices } from '../../src/dashboard/routes/messages.js';
 import type { FindResult, MessageStory } from '../../src/operations/messages/types.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
 import { formatTime, plural, shortTopic } from '../frame/format.js';
 import { Card, Empty, Field, Loaded, PageHeader, Time } from '../frame/layout.js';
 import { href, type Page, type PageProps } from '../frame/router.js';
@@ -16,6 +15,7 @@ import { ReplayCard } from './replay-card.js';
 import { ReplayAction } from './replay-dialogs.js';
 import { ScanAge, useScan } from './scan.js';
 import { HandlerName, retriesHref, useHandlerLabel } from '../frame/handler-name.js';
+import { trimForm } from '../frame/trimmed-form.js';
 
 export const pages: Page[] = [
   { path: '/messages', component: MessagesPage },
@@ -38,7 +38,7 @@ function MessagesPage({ query }: PageProps): VNode {
           label="Publish a message"
           confirm={{ title: 'Publish a message', label: 'Publish' }}
           done="Message published"
-          run={(form) => post('messages/publish', Object.fromEntries(form))}
+          run={(form, post) => post('messages/publish', Object.fromEntries(trimForm(form)))}
         >
           <Field label="Topic">
             <select name="topic">{options}</select>

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import type { RetriesResult } from '../../src/operations/messages/types.js';
 import { Action, toast } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { formatTime, plural } from '../frame/format.js';
 import { Card, Loaded, Notice, PageHeader } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';
@@ -22,7 +22,7 @@ export function Notes({ notes }: { readonly notes: readonly string[] }): VNode |
 
 export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
   const poll = useScan<RetriesResult>('retries', { handler });
-  const run = async (id?: string): Promise<void> => {
+  const run = async (post: Post, id?: string): Promise<void> => {
     const { total, notes, isComplete } = await post<RetriesResult>('retries/run', { handler, id });
     toast([`${plural(total, 'retry is', 'retries are')} due now.`, ...notes].join(' '), isComplete ? 'good' : 'bad');
   };
@@ -32,7 +32,7 @@ export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
         title={`Waiting retries of ${useHandlerLabel()(handler)}`}
         back={{ href: href(['messages']), label: 'Messages' }}
       >
-        <Action label="Run all now" confirm={{ title: 'Run all waiting retries now?' }} run={() => run()}>
+        <Action label="Run all now" confirm={{ title: 'Run all waiting retries now?' }} run={(_, post) => run(post)}>
           <p>Each failure counts as an attempt.</p>
         </Action>
       </PageHeader>
@@ -53,7 +53,11 @@ export function RetriesPage({ params: { handler = '' } }: PageProps): VNode {
                   {
                     header: '',
                     cell: ({ id }) => (
-                      <Action label="Run now" confirm={{ title: `Run the retry of ${id} now?` }} run={() => run(id)}>
+                      <Action
+                        label="Run now"
+                        confirm={{ title: `Run the retry of ${id} now?` }}
+                        run={(_, post) => run(post, id)}
+                      >
                         <p>A failure counts as an attempt.</p>
                       </Action>
                     ),

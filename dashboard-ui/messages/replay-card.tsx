@@ -1,9 +1,9 @@
 // The latest replay or count of this dashboard. It runs on the server, so every tab shows it.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { REDACTED_TEXT } from '../../src/core/base/released-texts.js';
 import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
 import { useHandlerLabel } from '../frame/handler-name.js';
 import { Card, Notice } from '../frame/layout.js';
 import { CountConfirmation, confirmLabelOf } from './replay-dialogs.js';
@@ -20,7 +20,7 @@ export function ReplayCard(): VNode | null {
       note={`Replay id ${job.replayId}`}
       actions={
         job.isRunning ? (
-          <Action key="stop" label="Stop" run={() => post('replay/cancel')} />
+          <Action key="stop" label="Stop" run={(_, post) => post('replay/cancel', { id: job.id })} />
         ) : (
           job.canConfirm && <Action key="run" label={confirmLabelOf(job)} run={() => setCountId(job.id)} />
         )
@@ -54,6 +54,9 @@ function NextSteps({ position, nextRepeatsWork, nextCommands = [] }: ReplayJob):
           The next command runs finished work again. If that work charges or ships, it repeats those payments and
           shipments. Do not run it after a database restore.
         </Notice>
+      )}
+      {nextCommands.some((command) => command.includes(REDACTED_TEXT)) && (
+        <Notice tone="warn">The key is masked. Put the real key back before you run the next command.</Notice>
       )}
       {nextCommands.map((command) => (
         <p key={command}>

@@ -1,9 +1,11 @@
 // Starts a replay: the form, and the confirmation of what it has counted.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import type { MessageChoices } from '../../src/dashboard/routes/messages.js';
 import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
+import type { Overview } from '../../src/operations/monitor/types.js';
 import { Action, Dialog } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { plural } from '../frame/format.js';
 import { HandlerEffects } from '../frame/handler-effects.js';
 import { useHandlerLabel } from '../frame/handler-name.js';
@@ -12,6 +14,7 @@ import { Preview } from '../frame/preview.js';
 import { useSession } from '../frame/session.js';
 import { TimeRangeFields, readFormWithRange } from '../frame/time-range.js';
 import { trimForm } from '../frame/trimmed-form.js';
+import { usePoll } from '../frame/use-poll.js';
 import { ReplayOutcome, ReplaySelection, useReplayJob } from './replay-result.js';
 
 const LABEL_BY_SWITCH = {
@@ -23,7 +26,7 @@ const LABEL_BY_SWITCH = {
 
 export function ReplayAction({ handlers }: { readonly handlers: readonly string[] }): VNode {
   const [countId, setCountId] = useState<string>();
-  const start = async (form: FormData): Promise<void> => {
+  const start = async (form: FormData, post: Post): Promise<void> => {
     const switches = Object.fromEntries(Object.keys(LABEL_BY_SWITCH).map((name) => [name, form.has(name)]));
     const job = await post<ReplayJob>('replay', { ...readFormWithRange(trimForm(form)), ...switches });
     if (job.dryRun === true) setCountId(job.id);
@@ -90,11 +93,7 @@ function Consequences({ handler, again }: Pick<ReplayJob, 'handler' | 'again'>):
   const { standalone, host, processId } = useSession();
   return (
     <>
-      {again === true && (
-        <Notice tone="warn" title="Finished work runs again, including any payment">
-          Without Pulsar's admin API, so does a message that still waits or has a dead letter. It can then run twice.
-        </Notice>
-      )}
+      <RepeatedWork handler={handler} again={again} />
       <HandlerEffects action="replay" isAffected={({ name }) => name === handler} />
       <Notice title={`The code of ${standalone ? 'this dashboard process' : 'this worker'} will run`}>
         The handler runs in process {processId} on {host}.{' '}
@@ -103,6 +102,27 @@ function Consequences({ handler, again }: Pick<ReplayJob, 'handler' | 'again'>):
           : 'Deploy your fix to this worker first.'}
       </Notice>
     </>
+  );
+}
+
+function RepeatedWork({ handler, again }: Pick<ReplayJob, 'handler' | 'again'>): VNode {
+  const choices = usePoll<MessageChoices>('messages/choices', {}, Infinity);
+  const brokerStats = usePoll<Overview>('overview', {}, Infinity).data?.brokerStats;
+  return (
+    <Preview poll={choices}>
+      {({ handlers, recordingHandlers }) => {
+        const recordsNoWork = handlers.includes(handler) && !recordingHandlers.includes(handler);
+        if (again !== true && !recordsNoWork) return null;
+        return (
+          <Notice tone="warn" title="Finished work runs again, including any payment">
+            {recordsNoWork && 'The handler has neither "idempotent" nor "effects", so it has recorded no work. '}
+            {again === true &&
+              brokerStats !== 'available' &&
+              "Without Pulsar's admin API, a message that still waits or has a dead letter is replayed too. It can then run twice."}
+          </Notice>
+        );
+      }}
+    </Preview>
   );
 }
 
@@ -119,7 +139,7 @@ export function CountConfirmation({ id, onClose }: { readonly id: string; readon
       title="Replay the counted messages?"
       confirmLabel={count?.canConfirm === true ? confirmLabelOf(count) : 'Replay'}
       disabled={count?.canConfirm !== true}
-      onConfirm={() => post('replay/confirm', { id })}
+      onConfirm={(_, post) => post('replay/confirm', { id })}
       onClose={onClose}
     >
       <Preview poll={poll}>

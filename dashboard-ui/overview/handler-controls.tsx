@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import type { HandlerDetail } from '../../src/operations/monitor/types.js';
 import type { CommandResult } from '../../src/operations/workers/worker-commands.js';
 import { Action, toast } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { plural } from '../frame/format.js';
 import { Field, Notice } from '../frame/layout.js';
 
@@ -11,7 +11,7 @@ const NAMED_WORKERS = 5;
 const RESUME_EFFECT = 'The handler runs again at once, beginning with the messages that have waited.';
 
 /** @param done the start of the message after a success. */
-export async function sendCommand(action: string, body: object, done: string): Promise<void> {
+export async function sendCommand(post: Post, action: string, body: object, done: string): Promise<void> {
   showResult(await post<Partial<CommandResult>>(`handler/${action}`, body), done);
 }
 
@@ -48,7 +48,7 @@ export function PauseButton({ name: handler, label, workerScope, worker, pause }
       <Action
         label={isPaused ? 'Resume in this worker' : 'Pause in this worker'}
         confirm={isPaused ? { title: `Resume ${label} in this worker?`, label: 'Resume' } : undefined}
-        run={() => sendCommand(isPaused ? 'resume' : 'pause', { handler }, done)}
+        run={(_, post) => sendCommand(post, isPaused ? 'resume' : 'pause', { handler }, done)}
       >
         <p>{RESUME_EFFECT}</p>
       </Action>
@@ -57,10 +57,10 @@ export function PauseButton({ name: handler, label, workerScope, worker, pause }
   if (pause !== undefined) {
     return (
       <Action
-        key="resume"
+        key={pause.id}
         label="Resume"
         confirm={{ title: `Resume ${label} on all workers?` }}
-        run={() => sendCommand('resume', { handler }, 'Resumed.')}
+        run={(_, post) => sendCommand(post, 'resume', { handler, state: pause.id }, 'Resumed.')}
       >
         {pause.reason && (
           <Notice tone="warn" title="Reason for the pause">
@@ -76,7 +76,7 @@ export function PauseButton({ name: handler, label, workerScope, worker, pause }
       key="pause"
       label="Pause"
       confirm={{ title: `Pause ${label} on all workers?` }}
-      run={(form) => sendCommand('pause', { handler, reason: form.get('reason') }, 'Paused.')}
+      run={(form, post) => sendCommand(post, 'pause', { handler, state: '', reason: form.get('reason') }, 'Paused.')}
     >
       <p>Runs in progress finish. The pause also applies to workers that start later, until you resume the handler.</p>
       <Field label="Reason" hint="Optional. It is shown with the pause.">

@@ -69,7 +69,7 @@ function KeyActions({ row, detail }: { readonly row: BlockedKeyRow; readonly det
     <div class="key-actions">
       <Action
         label="Release"
-        run={() => sendCommand('release', body, 'Released the key.')}
+        run={(_, post) => sendCommand(post, 'release', body, 'Released the key.')}
         confirm={{ title: 'Release this key?' }}
       >
         {KEY.cell(row)}
@@ -83,7 +83,7 @@ function KeyActions({ row, detail }: { readonly row: BlockedKeyRow; readonly det
         <Action
           label="Skip"
           kind="danger"
-          run={() => sendCommand('skip', body, 'Skipped the message.')}
+          run={(_, post) => sendCommand(post, 'skip', body, 'Skipped the message.')}
           confirm={{ title: 'Skip the failed message?' }}
         >
           {KEY.cell(row)}

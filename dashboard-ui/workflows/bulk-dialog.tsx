@@ -67,15 +67,22 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
   const [isPlanning, setPlanning] = useState(false);
   const { action, scope, workflows } = plan;
   const { verb, none, effect, done } = TEXTS[action];
-  const targets = workflows.map(({ name, id, status, createdMs, run, delay }) => ({
+  const targets = workflows.map(({ name, id, state, status, createdMs, run, delay }) => ({
     name,
     id,
+    state,
     status,
     createdMs,
     run,
     delay,
   }));
-  const request = useBulkRequest({ path: `workflows/${action}-all`, fields: plan.choice, targets, done, onClose });
+  const request = useBulkRequest({
+    path: `workflows/${action}-all`,
+    fields: { ...plan.choice, filters: scope.filters },
+    targets,
+    done,
+    onClose,
+  });
   const isPlanStale =
     isPlanning || choice.from !== plan.choice.from || choice.keepFinished !== plan.choice.keepFinished;
   const planAgain = async (): Promise<void> => {
@@ -91,7 +98,7 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
       confirmLabel={label}
       kind={action === 'resume' || action === 'retry' ? 'primary' : 'danger'}
       disabled={workflows.length === 0 || isPlanStale}
-      onConfirm={() => request.send().then(onDone)}
+      onConfirm={(_, post) => request.send(post).then(onDone)}
       onClose={request.close}
     >
       {scope.selected === undefined && <AppliedFilters filters={scope.filters} />}
@@ -101,7 +108,12 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
       <Omissions plan={plan} />
       {Boolean(firstPlan.refused?.length) && !request.hasBegun && (
         <>
-          <ChoiceFields choice={choice} onChange={setChoice} />
+          <ChoiceFields
+            choice={choice}
+            onChange={setChoice}
+            refusals={(firstPlan.refused ?? []).map(({ reason }) => reason)}
+            from="optional"
+          />
           <div>
             <Action label="Preview this choice" disabled={!isPlanStale} run={planAgain} />
           </div>
@@ -123,6 +135,12 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
 }
 
 /** Whether any workflow has a status to which the action applies. */
-function hasCandidates({ workflows, refused = [], leftOut = [], leftOutCancelled = [] }: BulkPlan): boolean {
-  return [workflows, refused, leftOut, leftOutCancelled].some((list) => list.length > 0);
+function hasCandidates({
+  workflows,
+  refused = [],
+  leftOut = [],
+  leftOutCancelled = [],
+  immovable = [],
+}: BulkPlan): boolean {
+  return [workflows, refused, leftOut, leftOutCancelled, immovable].some((list) => list.length > 0);
 }

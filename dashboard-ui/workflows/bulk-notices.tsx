@@ -1,5 +1,6 @@
 // The warnings of a bulk dialog: first what the change will do, then what it leaves out.
 import type { VNode } from 'preact';
+import type { Obstacle } from '../../src/dashboard/routes/bulk-preview.js';
 import type { LeftOutWorkflow } from '../../src/operations/workflows/bulk-selection.js';
 import type { WorkflowKey } from '../../src/ports/workflow-store.js';
 import { describeKey } from '../../src/workflow/define/workflow-errors.js';
@@ -31,6 +32,14 @@ const TEXTS_BY_REASON: Readonly<
   'step-in-doubt': { cause: 'steps that may have had their effect would get new keys', advice: RETRY_FROM_PAGE },
 };
 
+const TEXTS_BY_OBSTACLE: Readonly<Record<Obstacle, { readonly cause: string; readonly advice: string }>> = {
+  question: { cause: 'they wait for an answer', advice: "Answer the question on each workflow's page." },
+  irreversible: {
+    cause: 'they have passed their point of no return',
+    advice: 'To stop one without undoing anything, force its cancellation from its page.',
+  },
+};
+
 export function Consequences({ plan: { workflows, alreadyCancelled, mayMissForks } }: Props): VNode {
   const restarted = workflows.filter(({ compensated }) => compensated !== undefined);
   const steps = new Set(restarted.flatMap(({ compensated = [] }) => compensated));
@@ -57,7 +66,7 @@ export function Consequences({ plan: { workflows, alreadyCancelled, mayMissForks
 }
 
 export function Omissions({ plan }: Props): VNode {
-  const { hasMore, refused = [], leftOut = [], leftOutCancelled = [], unaffected = [] } = plan;
+  const { hasMore, refused = [], leftOut = [], leftOutCancelled = [], immovable = [], unaffected = [] } = plan;
   const refusals = refused.map(({ name, id, reason }) => ({
     subject: id,
     // Without the id, equal refusals can be merged.
@@ -70,6 +79,9 @@ export function Omissions({ plan }: Props): VNode {
       )}
       {Object.entries(TEXTS_BY_REASON).map(([reason, texts]) => (
         <LeftOut key={reason} workflows={leftOut.filter((each) => each.reason === reason)} {...texts} />
+      ))}
+      {Object.entries(TEXTS_BY_OBSTACLE).map(([kind, texts]) => (
+        <LeftOut key={kind} workflows={immovable.filter((each) => each.kind === kind)} {...texts} />
       ))}
       <LeftOut
         workflows={leftOutCancelled}

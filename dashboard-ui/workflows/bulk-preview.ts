@@ -38,7 +38,7 @@ export async function planBulkAction(action: BulkAction, scope: BulkScope, choic
 }
 
 function isEmpty(preview: BulkPreview | undefined): boolean {
-  return preview?.workflows.length === 0 && preview.refused === undefined && preview.leftOut === undefined;
+  return preview?.workflows.length === 0 && (preview.refused ?? preview.leftOut ?? preview.immovable) === undefined;
 }
 
 /**
@@ -55,6 +55,7 @@ function mergePreviews(previews: readonly BulkPreview[], filters: Filters): Bulk
     workflows: found.filter((each) => !crashing.includes(each) && !stopped.includes(each) && !each.unasked),
     hasMore: false,
     refused: previews.flatMap(({ refused = [] }) => refused),
+    immovable: previews.flatMap(({ immovable = [] }) => immovable),
     alreadyCancelled: previews.flatMap(({ alreadyCancelled = [] }) => alreadyCancelled),
     leftOutCancelled: stopped,
     leftOut: [

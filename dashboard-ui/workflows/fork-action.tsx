@@ -3,9 +3,10 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SpanRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { Field } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
+import { trimForm } from '../frame/trimmed-form.js';
 import { ChoiceFields, ForceField, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
 import { PauseDelay } from './run-state.js';
 
@@ -16,16 +17,15 @@ interface Props {
 }
 
 export function ForkAction({ workflow, row }: Props): VNode {
-  const { name, id, status, createdMs, run } = workflow;
-  const fork = async (form: FormData): Promise<void> => {
-    const fields = Object.fromEntries(form) as Record<'forkId', string>;
-    const forkId = fields.forkId.trim();
-    await post('workflows/fork', { from: row?.at, ...fields, forkId, name, id, status, createdMs, run });
-    navigate(href(['workflows', name, forkId]));
+  const { name, id, state } = workflow;
+  const fork = async (form: FormData, post: Post): Promise<void> => {
+    const fields = Object.fromEntries(trimForm(form)) as Record<'forkId', string>;
+    await post('workflows/fork', { from: row?.at, ...fields, name, id, state });
+    navigate(href(['workflows', name, fields.forkId]));
   };
   return (
     <Action
-      key={run}
+      key={state}
       label={row ? 'Run again from here' : 'Fork'}
       confirm={{ title: row ? `Run a copy from ${row.name}?` : `Fork ${id}`, label: 'Fork' }}
       run={fork}
@@ -38,6 +38,8 @@ export function ForkAction({ workflow, row }: Props): VNode {
 
 function ForkForm({ workflow, row }: Props): VNode {
   const { name, id } = workflow;
+  // A copy of a completed workflow would otherwise run nothing.
+  const needsStep = workflow.status === 'completed';
   const [choice, setChoice] = useState(NO_CHOICE);
   const [withSignals, setWithSignals] = useState(false);
   const [force, setForce] = useState(false);
@@ -47,13 +49,20 @@ function ForkForm({ workflow, row }: Props): VNode {
     <>
       <PauseDelay workflow={workflow} />
       <p>
-        {describeRepeatedWork(row, choice.from)} It keeps the other results, and undoes nothing. This workflow does not
-        change.
+        {describeRepeatedWork(row, needsStep || choice.from !== '')} It keeps the other results, and undoes nothing.
+        This workflow does not change.
       </p>
       <Field label="New id">
         <input name="forkId" required autocomplete="off" />
       </Field>
-      {row === undefined && <ChoiceFields choice={choice} onChange={setChoice} />}
+      {row === undefined && (
+        <ChoiceFields
+          choice={choice}
+          onChange={setChoice}
+          refusals={[preview.error?.message]}
+          from={needsStep ? 'required' : 'optional'}
+        />
+      )}
       {from !== '' && (
         <label>
           <input
@@ -71,8 +80,8 @@ function ForkForm({ workflow, row }: Props): VNode {
   );
 }
 
-function describeRepeatedWork(row: Props['row'], from: string): string {
-  if (row === undefined && from === '') return 'A copy runs the failed and compensated steps again.';
+function describeRepeatedWork(row: Props['row'], hasStep: boolean): string {
+  if (row === undefined && !hasStep) return 'A copy runs the failed and compensated steps again.';
   const start = row ? `this ${row.kind}` : 'the chosen step';
   return `A copy runs ${start}, everything after it and all compensated steps again, with new idempotency keys.`;
 }

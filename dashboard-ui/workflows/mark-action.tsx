@@ -6,9 +6,10 @@ import type { MarkSelection } from '../../src/operations/workflows/bulk-marks.js
 import { describeMark, nameStuckStep, warningsAboutMark } from '../../src/operations/workflows/mark-texts.js';
 import type { Mark } from '../../src/workflow/records/stuck-commands.js';
 import { Action, Dialog } from '../frame/actions.js';
-import { get } from '../frame/api.js';
+import { get, type Post } from '../frame/api.js';
 import { formatCount, plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
+import type { Filters } from '../frame/search-form.js';
 import { Table } from '../frame/table.js';
 import { useBulkRequest } from './use-bulk-request.js';
 
@@ -19,6 +20,8 @@ interface Props {
   readonly mark: Mark;
   /** The workflows are the matches of these searches. */
   readonly searches: readonly Readonly<Record<string, string>>[];
+  /** Those of the list. A workflow that no longer matches them is skipped. */
+  readonly filters?: Filters | undefined;
   /** Without it, the action covers all steps that accept the mark. */
   readonly stepNumber?: number | undefined;
   readonly onDone?: (() => void) | undefined;
@@ -30,7 +33,7 @@ interface Pending extends MarkSelection {
   readonly choice: { readonly step: string | number } | { readonly allSteps: 'true' };
 }
 
-export function MarkAction({ label, mark, searches, stepNumber, onDone, children }: Props): VNode {
+export function MarkAction({ label, mark, searches, filters, stepNumber, onDone, children }: Props): VNode {
   const [pending, setPending] = useState<Pending>();
   const open = async (): Promise<void> => {
     const choice = stepNumber === undefined ? ({ allSteps: 'true' } as const) : { step: stepNumber };
@@ -48,7 +51,13 @@ export function MarkAction({ label, mark, searches, stepNumber, onDone, children
     <>
       <Action label={label} kind="danger" run={open} />
       {pending && (
-        <Confirmation mark={mark} pending={pending} onDone={onDone} onClose={() => setPending(undefined)}>
+        <Confirmation
+          mark={mark}
+          filters={filters}
+          pending={pending}
+          onDone={onDone}
+          onClose={() => setPending(undefined)}
+        >
           {children}
         </Confirmation>
       )}
@@ -56,17 +65,17 @@ export function MarkAction({ label, mark, searches, stepNumber, onDone, children
   );
 }
 
-interface ConfirmationProps extends Pick<Props, 'mark' | 'onDone' | 'children'> {
+interface ConfirmationProps extends Pick<Props, 'mark' | 'filters' | 'onDone' | 'children'> {
   readonly pending: Pending;
   readonly onClose: () => void;
 }
 
-function Confirmation({ mark, pending, onDone, onClose, children }: ConfirmationProps): VNode {
+function Confirmation({ mark, filters, pending, onDone, onClose, children }: ConfirmationProps): VNode {
   const { choice, workflows, skipped, hasMore } = pending;
-  const targets = workflows.map(({ name, id, createdMs, fingerprint }) => ({ name, id, createdMs, fingerprint }));
+  const targets = workflows.map(({ name, id, state }) => ({ name, id, state }));
   const request = useBulkRequest({
     path: `workflows/mark-${mark}-all`,
-    fields: choice,
+    fields: { ...choice, filters },
     targets,
     done: 'Marked the steps of',
     onClose,
@@ -76,8 +85,8 @@ function Confirmation({ mark, pending, onDone, onClose, children }: Confirmation
   const subject = only
     ? nameStuckStep(only)
     : `${plural(rows.length, 'step')} of ${plural(workflows.length, 'workflow')}`;
-  const confirm = async (): Promise<void> => {
-    await request.send();
+  const confirm = async (_: FormData, post: Post): Promise<void> => {
+    await request.send(post);
     onDone?.();
   };
   return (

@@ -1,24 +1,24 @@
 // Pauses a workflow or its type. The end of a pause can move money, so it asks first.
 import type { VNode } from 'preact';
+import type { TypePause } from '../../src/dashboard/routes/workflow-changes.js';
 import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { Badge } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';
 import { PauseDelay } from './run-state.js';
 
 export function PauseAction({ workflow }: { readonly workflow: WorkflowView }): VNode {
-  const { name, id, status, createdMs, isPaused } = workflow;
+  const { name, id, state, isPaused } = workflow;
   if (!isPaused) {
-    const pause = (): Promise<unknown> => post('workflows/pause', { name, id, createdMs });
-    return <Action key="pause" label="Pause" run={pause} done="Pause requested" />;
+    const pause = (_: FormData, post: Post): Promise<unknown> => post('workflows/pause', { name, id, state });
+    return <Action label="Pause" run={pause} done="Pause requested" />;
   }
   return (
     <Action
-      key={`unpause ${status}`}
       label="Unpause"
       confirm={{ title: `Unpause ${id}?` }}
-      run={() => post('workflows/unpause', { name, id, status, createdMs })}
+      run={(_, post) => post('workflows/unpause', { name, id, state })}
       done="Unpause requested"
     >
       <PauseDelay workflow={{ ...workflow, isPaused: false }} />
@@ -37,14 +37,15 @@ function describeUnpause({ status, hasPendingResume, cancellation }: WorkflowVie
 }
 
 export function TypePauseAction({ name }: { readonly name: string }): VNode {
-  const isPaused = usePoll<{ readonly isPaused: boolean }>('workflows/type', { name }).data?.isPaused;
+  const { isPaused, state = '' } = usePoll<TypePause>('workflows/type', { name }).data ?? {};
   return isPaused ? (
     <>
       <Badge tone="warn">Paused</Badge>
       <Action
+        key={state}
         label="Unpause this type"
         confirm={{ title: `Unpause all ${name} workflows?` }}
-        run={() => post('workflows/resume-type', { name })}
+        run={(_, post) => post('workflows/resume-type', { name, state })}
       >
         <p>
           The workflows continue with their steps and compensations. The starts, signals, resumes and cancellations that
@@ -56,7 +57,7 @@ export function TypePauseAction({ name }: { readonly name: string }): VNode {
     <Action
       label="Pause this type"
       confirm={{ title: `Pause all ${name} workflows?` }}
-      run={() => post('workflows/pause-type', { name })}
+      run={(_, post) => post('workflows/pause-type', { name, state })}
     >
       <p>Running steps finish. Signals and new workflows wait.</p>
     </Action>

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import type { ValuePreview } from '../../src/dashboard/value-preview.js';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { formatTime } from '../frame/format.js';
 import { Card, Field } from '../frame/layout.js';
 import { useSession } from '../frame/session.js';
@@ -13,7 +13,7 @@ import { Value } from '../frame/value.js';
 export function QueryCard({ workflow: { name, id, queries } }: { readonly workflow: WorkflowView }): VNode | null {
   const [latest, setLatest] = useState<{ query: string; answer: ValuePreview; atMs: number }>();
   if (useSession().readOnly) return null;
-  const ask = async (form: FormData): Promise<void> => {
+  const ask = async (form: FormData, post: Post): Promise<void> => {
     const fields = Object.fromEntries(form) as Record<'query', string>;
     const { answer } = await post<{ answer: ValuePreview }>('workflows/query', { ...fields, name, id });
     setLatest({ query: fields.query, answer, atMs: Date.now() });

@@ -1,5 +1,7 @@
 // The choices of a retry or fork, and the preview of the work that they repeat.
 import type { VNode } from 'preact';
+import { useRef } from 'preact/hooks';
+import { FROM_LABEL, KEEP_FINISHED_LABEL } from '../../src/dashboard/command-wording.js';
 import { Field, Notice } from '../frame/layout.js';
 import { Preview } from '../frame/preview.js';
 import { usePoll, type Poll } from '../frame/use-poll.js';
@@ -43,38 +45,45 @@ export interface Choice {
 
 export const NO_CHOICE: Choice = { from: '', keepFinished: false };
 
-/** The choice between `keepFinished` and `from` after a refusal. Each disables the other. */
-export function ChoiceFields({
-  choice: { from, keepFinished },
-  onChange,
-  hasFrom = true,
-}: {
+interface ChoiceProps {
   readonly choice: Choice;
   readonly onChange: (choice: Choice) => void;
-  readonly hasFrom?: boolean;
-}): VNode {
+  /** A refusal names only the controls that can answer it. */
+  readonly refusals: readonly (string | undefined)[];
+  readonly from: 'optional' | 'required' | 'none';
+}
+
+/** The choice between `keepFinished` and `from` after a refusal. Each disables the other. */
+export function ChoiceFields({ choice, onChange, refusals, from }: ChoiceProps): VNode {
+  // The box stays after its refusal has been answered.
+  const canKeep = useRef(false);
+  canKeep.current ||= refusals.some((refusal) => refusal?.includes(KEEP_FINISHED_LABEL));
   return (
     <>
-      {hasFrom && (
-        <Field label="First step to run again" hint="Optional. The name or number of a step.">
+      {from !== 'none' && (
+        <Field label={FROM_LABEL} hint={`${from === 'optional' ? 'Optional. ' : ''}The name or number of a step.`}>
           <input
             name="from"
             autocomplete="off"
-            disabled={keepFinished}
-            onInput={(event) => onChange({ keepFinished, from: event.currentTarget.value })}
+            required={from === 'required'}
+            pattern={from === 'required' ? '.*\\S.*' : undefined}
+            disabled={choice.keepFinished}
+            onInput={(event) => onChange({ ...choice, from: event.currentTarget.value.trim() })}
           />
         </Field>
       )}
-      <label>
-        <input
-          type="checkbox"
-          name="keepFinished"
-          checked={keepFinished}
-          disabled={from !== ''}
-          onChange={(event) => onChange({ from, keepFinished: event.currentTarget.checked })}
-        />{' '}
-        Keep the finished work, which is still valid and has undone nothing
-      </label>
+      {canKeep.current && (
+        <label>
+          <input
+            type="checkbox"
+            name="keepFinished"
+            checked={choice.keepFinished}
+            disabled={choice.from !== ''}
+            onChange={(event) => onChange({ ...choice, keepFinished: event.currentTarget.checked })}
+          />{' '}
+          {KEEP_FINISHED_LABEL}, which is still valid and has undone nothing
+        </label>
+      )}
     </>
   );
 }

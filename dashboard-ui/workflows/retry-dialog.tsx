@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import type { SpanRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { KEEP_ORDER_LABEL } from '../../src/workflow/records/stuck-answers.js';
 import { Dialog, toast } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { useSession } from '../frame/session.js';
 import { ParentWarning } from './labels.js';
 import { ChoiceFields, ForceField, NO_CHOICE, RerunNotice, useRerunPreview } from './rerun-controls.js';
@@ -18,11 +18,10 @@ interface Props {
 }
 
 export function RetryAction({ workflow, row }: Props): VNode | null {
-  const { status, run, stuck, isPaused } = workflow;
+  const { state, status, stuck, isPaused } = workflow;
   const canRetry = status === 'stuck' ? stuck?.forwardRetry !== undefined && !isPaused : workflow.canRetry;
   if (useSession().readOnly || !canRetry) return null;
-  // The key closes an open dialog once somebody else has retried the run.
-  return <RetryButton key={`${status} ${run}`} workflow={workflow} row={row} />;
+  return <RetryButton key={state} workflow={workflow} row={row} />;
 }
 
 function RetryButton({ workflow, row }: Props): VNode {
@@ -39,13 +38,13 @@ function RetryButton({ workflow, row }: Props): VNode {
 }
 
 function RetryDialog({ workflow, row, onClose }: Props & { readonly onClose: () => void }): VNode {
-  const { name, id, status, createdMs, run, parent, stuck } = workflow;
+  const { name, id, state, status, parent, stuck } = workflow;
   const [choice, setChoice] = useState(NO_CHOICE);
   const [force, setForce] = useState(stuck?.forwardRetry === 'forced');
   const request = { name, id, ...choice, from: row?.at ?? choice.from, force };
   const preview = useRerunPreview({ action: 'retry', ...request });
-  const confirm = async (): Promise<void> => {
-    await post('workflows/retry', { ...request, status, createdMs, run });
+  const confirm = async (_: FormData, post: Post): Promise<void> => {
+    await post('workflows/retry', { ...request, state });
     toast('Retry requested');
   };
   return (
@@ -58,7 +57,19 @@ function RetryDialog({ workflow, row, onClose }: Props & { readonly onClose: () 
       <RerunNotice preview={preview} />
       <PauseDelay workflow={workflow} />
       <p>{describeEffect({ workflow, row })} The new run replaces this timeline.</p>
-      {row === undefined && <ChoiceFields choice={choice} onChange={setChoice} hasFrom={status !== 'stuck'} />}
+      {row === undefined && (
+        <ChoiceFields
+          choice={choice}
+          onChange={setChoice}
+          refusals={[preview.error?.message]}
+          from={status === 'stuck' ? 'none' : 'optional'}
+        />
+      )}
+      {request.from !== '' && (
+        <p>
+          The earlier work of a step that runs again is never undone. A later rollback refunds only the new payment.
+        </p>
+      )}
       {request.from !== '' && <ForceField force={force} onChange={setForce} />}
       {status !== 'stuck' && <ParentWarning parent={parent} />}
     </Dialog>

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import type { WaitingStartsView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { Action, toast } from '../frame/actions.js';
-import { download, messageOf, post } from '../frame/api.js';
+import { download, messageOf, type Post } from '../frame/api.js';
 import { Field, Notice } from '../frame/layout.js';
 import { Preview } from '../frame/preview.js';
 import { href, navigate, withQuery } from '../frame/router.js';
@@ -28,18 +28,18 @@ export function RunActions({ workflow, hasChildren }: Props & { readonly hasChil
       {workflow.endedMs === undefined && <RunningActions workflow={workflow} />}
       {workflow.status === 'terminated' && hasChildren && <StopChildrenAction workflow={workflow} />}
       {workflow.endedMs !== undefined && <ForkAction workflow={workflow} />}
-      <RecordActions key={workflow.run} workflow={workflow} />
+      <RecordActions workflow={workflow} />
     </>
   );
 }
 
-function StopChildrenAction({ workflow: { name, id, createdMs } }: Props): VNode {
+function StopChildrenAction({ workflow: { name, id, state } }: Props): VNode {
   return (
     <Action
       label="Stop children"
       kind="danger"
       confirm={{ title: `Terminate the children of ${id}?`, label: 'Terminate children' }}
-      run={() => post('workflows/terminate', { name, id, createdMs, children: true })}
+      run={(_, post) => post('workflows/terminate', { name, id, state, children: true })}
       done="The attached children have ended"
     >
       <p>The attached children that are still running end at once. No compensation runs.</p>
@@ -47,9 +47,9 @@ function StopChildrenAction({ workflow: { name, id, createdMs } }: Props): VNode
   );
 }
 
-function RecordActions({ workflow: { name, id, status, createdMs, run, endedMs } }: Props): VNode {
-  const remove = async (): Promise<void> => {
-    await post('workflows/delete', { name, id, status, createdMs, run });
+function RecordActions({ workflow: { name, id, state, endedMs } }: Props): VNode {
+  const remove = async (_: FormData, post: Post): Promise<void> => {
+    await post('workflows/delete', { name, id, state });
     navigate(href(['workflows']));
   };
   const exportHistory = (): void =>
@@ -79,13 +79,13 @@ function RecordActions({ workflow: { name, id, status, createdMs, run, endedMs }
 }
 
 function RunningActions({ workflow }: Props): VNode {
-  const { name, id, status, createdMs, retries = 0, signals } = workflow;
+  const { name, id, state, signals } = workflow;
   return (
     <>
       <Action
         label="Signal"
         confirm={{ title: `Send a signal to ${id}`, label: 'Send signal' }}
-        run={(form) => post('workflows/signal', { ...Object.fromEntries(form), name, id, createdMs })}
+        run={(form, post) => post('workflows/signal', { ...Object.fromEntries(form), name, id, state })}
         done="Signal sent"
       >
         <PauseDelay workflow={workflow} />
@@ -102,18 +102,15 @@ function RunningActions({ workflow }: Props): VNode {
         </Field>
       </Action>
       <PauseAction workflow={workflow} />
-      {/* The key closes an open dialog once somebody else has repaired the workflow. */}
-      <StopActions key={`${status === 'stuck'} ${retries}`} workflow={workflow} />
+      <StopActions workflow={workflow} />
     </>
   );
 }
 
 function StopActions({ workflow }: Props): VNode {
-  const { name, id, status, createdMs, retries = 0 } = workflow;
-  // A workflow that crashes its workers alternates between running and blocked.
-  const target = { name, id, createdMs, retries, ...(status === 'stuck' && { status }) };
-  const send = (verb: string) => (form: FormData) =>
-    post(`workflows/${verb}`, { ...Object.fromEntries(form), ...target });
+  const { name, id, state } = workflow;
+  const send = (verb: string) => (form: FormData, post: Post) =>
+    post(`workflows/${verb}`, { ...Object.fromEntries(form), name, id, state });
   return (
     <>
       <Action

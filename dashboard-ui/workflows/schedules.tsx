@@ -1,8 +1,9 @@
 // Lists schedules, shows one, and pauses, resumes or triggers it.
 import type { VNode } from 'preact';
-import type { ScheduleRow, ScheduleView } from '../../src/dashboard/routes/workflow-views.js';
+import { useRef } from 'preact/hooks';
+import type { ScheduleRow, ScheduleView } from '../../src/dashboard/routes/schedules.js';
 import { Action, toast } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { Badge, Card, Empty, Facts, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';
 import { Table, type Column } from '../frame/table.js';
@@ -99,27 +100,31 @@ function lastWorkflow({ workflow, lastWorkflowId }: ScheduleRow): VNode {
 }
 
 function ScheduleActions({
-  schedule: { workflow: name, id, paused, queued, isTypePaused, isInConfig },
+  schedule: { workflow: name, id, state, shownMs, paused, queued, isTypePaused, isInConfig },
 }: {
   readonly schedule: ScheduleRow;
 }): VNode {
-  const trigger = async (): Promise<void> => {
-    const { workflowId } = await post<{ workflowId: string }>('schedules/trigger', { name, id });
+  // A repeat from the same dialog must name the same time.
+  const first = useRef<{ readonly post: Post; readonly shownMs: number } | undefined>(undefined);
+  const trigger = async (_: FormData, post: Post): Promise<void> => {
+    if (first.current?.post !== post) first.current = { post, shownMs };
+    const request = { name, id, state, shownMs: first.current.shownMs };
+    const { workflowId } = await post<{ workflowId: string }>('schedules/trigger', request);
     toast(`Requested workflow ${workflowId}${isTypePaused ? '. It waits until the type is unpaused.' : ''}`);
   };
-  const remove = async (): Promise<void> => {
-    await post('schedules/delete', { name, id });
+  const remove = async (_: FormData, post: Post): Promise<void> => {
+    await post('schedules/delete', { name, id, state });
     navigate(href(['schedules']));
   };
   // The key closes an open dialog whose meaning has changed.
   return (
-    <div class="schedule-actions">
+    <div key={state} class="schedule-actions">
       {paused ? (
         <Action
           key="resume"
           label="Resume"
           confirm={{ title: `Resume ${id}?` }}
-          run={() => post('schedules/resume', { name, id })}
+          run={(_, post) => post('schedules/resume', { name, id, state })}
           done="Schedule resumed"
         >
           <p>The schedule starts {name} workflows again, from its next tick.</p>
@@ -129,7 +134,7 @@ function ScheduleActions({
           key={`pause ${queued > 0}`}
           label="Pause"
           confirm={queued > 0 ? { title: `Pause ${id}?` } : undefined}
-          run={() => post('schedules/pause', { name, id })}
+          run={(_, post) => post('schedules/pause', { name, id, state })}
           done="Schedule paused"
         >
           <p>Pausing drops the ticks that wait for the previous workflow.</p>

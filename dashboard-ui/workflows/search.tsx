@@ -5,7 +5,7 @@ import { formatDuration, plural } from '../frame/format.js';
 import { Badge, Card, Empty, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';
 import { WhenApplied, filtersOf, type Filters } from '../frame/search-form.js';
-import { selectionColumn, useSelection } from '../frame/selection.js';
+import { selectionColumn, useSelection, type Selection } from '../frame/selection.js';
 import { useSession } from '../frame/session.js';
 import { Table, type Column } from '../frame/table.js';
 import { usePoll } from '../frame/use-poll.js';
@@ -48,7 +48,7 @@ const COLUMNS: readonly Column<ListedWorkflow>[] = [
 ];
 
 export function SearchPage({ query }: PageProps): VNode {
-  const names = usePoll<readonly string[]>('workflows/names', {}, 10_000).data;
+  const names = useWorkflowNames();
   const filters = readFilters(query);
   const position = filtersOf({
     afterMs: query.get('afterMs'),
@@ -76,6 +76,7 @@ export function SearchPage({ query }: PageProps): VNode {
       </PageHeader>
       <FilterForm filters={filters} names={names ?? []} />
       <StatusCounts filters={filters} />
+      <DepartedRows selection={selection} listed={listed} />
       {list.data?.stoppedAt && (
         <Notice tone="warn">The search has checked only some of the running workflows. Next page continues it.</Notice>
       )}
@@ -113,6 +114,23 @@ export function SearchPage({ query }: PageProps): VNode {
       </Card>
     </>
   );
+}
+
+function useWorkflowNames(): readonly string[] | undefined {
+  return usePoll<{ readonly names: readonly string[] }>('workflows/names', {}, 10_000).data?.names;
+}
+
+interface DepartedProps {
+  readonly selection: Selection;
+  readonly listed: readonly ListedWorkflow[];
+}
+
+/** An action applies only to the selected rows that are in view. */
+function DepartedRows({ selection: { keys }, listed }: DepartedProps): VNode | null {
+  const count = keys.size - listed.filter((row) => keys.has(keyOf(row))).length;
+  if (count === 0) return null;
+  const subject = plural(count, 'selected workflow has', 'selected workflows have');
+  return <Notice tone="warn">{`${subject} left this page, and will not be changed.`}</Notice>;
 }
 
 function statusCell(row: ListedWorkflow): VNode {

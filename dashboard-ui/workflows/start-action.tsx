@@ -1,7 +1,7 @@
 // The button and form that start a workflow.
 import type { VNode } from 'preact';
 import { Action } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { Field } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';
 
@@ -12,7 +12,7 @@ interface Props {
 }
 
 export function StartAction({ names, chosen }: Props): VNode {
-  const start = async (form: FormData): Promise<void> => {
+  const start = async (form: FormData, post: Post): Promise<void> => {
     const fields = Object.fromEntries(form) as Record<'name' | 'id', string>;
     // The search trims an id too.
     const id = fields.id.trim();

@@ -7,11 +7,7 @@ import type { Filters } from '../frame/search-form.js';
 import { usePoll } from '../frame/use-poll.js';
 
 export function StatusCounts({ filters }: { readonly filters: Filters }): VNode | null {
-  const { data, error } = usePoll<readonly StatusCount[]>(
-    'workflows/counts',
-    { ...filters, status: undefined },
-    15_000,
-  );
+  const { data, error } = usePoll<readonly StatusCount[]>('workflows/counts', { ...filters, status: undefined });
   if (data === undefined || error !== undefined) return null;
   return (
     <nav class="row" aria-label="Counts">

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import type { StuckFacts, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import { nameStuckStep } from '../../src/operations/workflows/mark-texts.js';
 import type { StuckStepSummary } from '../../src/operations/workflows/marks.js';
-import { markAnswerOf } from '../../src/workflow/records/stuck-answers.js';
+import { KEEP_ORDER_LABEL, answersOf, type StuckAnswer } from '../../src/workflow/records/stuck-answers.js';
 import { formatCount } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { Table } from '../frame/table.js';
@@ -12,11 +12,10 @@ import { ResumeAction } from './resume-action.js';
 import { RetryAction } from './retry-dialog.js';
 
 const QUESTION_BY_KIND: Readonly<Record<StuckStepSummary['kind'], string>> = {
-  'held-step': 'Did it have its effect? Resume runs it again with the same key.',
+  'held-step': 'Did it have its effect?',
   'unknown-effect': 'Did it have its effect? The rollback waits for your answer.',
-  'completed-child':
-    'Nothing undoes its work. Has somebody undone it by hand? If not, deploy a "compensate" for the child and resume.',
-  'failed-compensation': 'Has somebody done its work by hand? If not, fix the cause and resume.',
+  'completed-child': 'Nothing undoes its work. Has somebody undone it by hand?',
+  'failed-compensation': 'Has somebody done its work by hand?',
 };
 
 interface Props {
@@ -60,18 +59,12 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks } }: Props):
                   </div>
                 )}
                 <div>{QUESTION_BY_KIND[step.kind]}</div>
-                <div class="row">
-                  {step.marks.map((mark) => (
-                    <MarkAction
-                      key={mark}
-                      label={markAnswerOf(step.kind, mark)?.label ?? mark}
-                      mark={mark}
-                      searches={searches}
-                      stepNumber={step.stepNumber}
-                    />
-                  ))}
-                  {step.kind === 'unknown-effect' && <RetryAction workflow={workflow} />}
-                </div>
+                {answersOf(step).map((answer) => (
+                  <div key={answer.label} class="row">
+                    <AnswerButton workflow={workflow} step={step} answer={answer} />
+                    <span class="muted">{answer.consequence}</span>
+                  </div>
+                ))}
               </div>
             ),
           },
@@ -79,4 +72,17 @@ export function StuckSteps({ workflow, stuck: { steps, count, marks } }: Props):
       />
     </Card>
   );
+}
+
+interface AnswerProps extends Pick<Props, 'workflow'> {
+  readonly step: StuckStepSummary;
+  readonly answer: StuckAnswer;
+}
+
+function AnswerButton({ workflow, step: { stepNumber }, answer: { action, label } }: AnswerProps): VNode {
+  if (label === KEEP_ORDER_LABEL) return <RetryAction workflow={workflow} />;
+  if (action === 'retry' || action === 'resume') return <ResumeAction workflow={workflow} label={label} />;
+  const mark = action === 'mark-done' ? 'done' : 'failed';
+  const searches = [{ name: workflow.name, id: workflow.id }];
+  return <MarkAction label={label} mark={mark} searches={searches} stepNumber={stepNumber} />;
 }

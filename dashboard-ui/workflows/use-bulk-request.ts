@@ -3,7 +3,7 @@ import { useRef, useState } from 'preact/hooks';
 import type { BulkResult } from '../../src/operations/workflows/bulk-actions.js';
 import type { WorkflowKey } from '../../src/ports/workflow-store.js';
 import { toast } from '../frame/actions.js';
-import { post } from '../frame/api.js';
+import type { Post } from '../frame/api.js';
 import { describeProgress, type BulkChange, type BulkProgress } from './bulk-result.js';
 
 const WORKFLOWS_PER_REQUEST = 50;
@@ -13,7 +13,7 @@ interface BulkRequest {
   /** The number of workflows that the server has answered for. After an error, `send` continues there. */
   readonly answered: number;
   readonly hasBegun: boolean;
-  readonly send: () => Promise<void>;
+  readonly send: (post: Post) => Promise<void>;
   readonly close: () => void;
 }
 
@@ -34,7 +34,7 @@ export function useBulkRequest<Target extends WorkflowKey>(options: Options<Targ
     const isComplete = reached.answered === targets.length && reached.skipped.length === 0;
     toast(describeProgress(options, reached), isComplete ? 'good' : 'bad');
   };
-  const send = async (): Promise<void> => {
+  const send = async (post: Post): Promise<void> => {
     state.current = 'sending';
     let reached = progress;
     try {
@@ -42,7 +42,7 @@ export function useBulkRequest<Target extends WorkflowKey>(options: Options<Targ
         const part = targets.slice(reached.answered, reached.answered + WORKFLOWS_PER_REQUEST);
         const isRepeat = reached.unanswered > 0;
         setProgress((reached = { ...reached, unanswered: part.length }));
-        const { skipped } = await post<BulkResult>(path, { ...fields, workflows: part });
+        const { skipped } = await post<BulkResult>(path, { ...fields, workflows: part }, reached.answered);
         setProgress((reached = withAnswer(reached, skipped, isRepeat)));
       }
     } catch (error) {

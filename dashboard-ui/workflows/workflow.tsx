@@ -20,22 +20,23 @@ interface Props {
 /** A trigger usually starts its workflow within this time. The message's page can look further back. */
 const USUAL_TRIGGER_LAG_MS = 60_000;
 
-/** A new workflow can take the id. `createdMs` then closes open dialogs, and makes the server reject their requests. */
+/** A new `state` closes the open dialogs. Until the page has it, the server refuses their requests. */
 export function WorkflowPage({ params: { name = '', id = '' }, query }: PageProps): VNode {
   const poll = usePoll<WorkflowView>('workflows/show', { name, id });
-  const { data } = poll;
+  // Somebody has deleted the workflow.
+  const data = poll.error?.status === 404 ? undefined : poll.data;
   const related = usePoll<RelatedView>('workflows/related', { name, id }, 5_000).data;
   const back = { href: href(['workflows']), label: 'Workflows' };
   return (
     <>
       <PageHeader title={id} subtitle={name} back={back} badge={data && <RunBadges workflow={data} />}>
-        {data && <RunActions key={data.createdMs} workflow={data} hasChildren={related?.children !== undefined} />}
+        {data && <RunActions key={data.state} workflow={data} hasChildren={related?.children !== undefined} />}
       </PageHeader>
-      <Loaded poll={poll}>
+      <Loaded poll={{ ...poll, data }}>
         {(workflow) => (
           <>
             <RunNotices workflow={workflow} queue={related?.queue} />
-            {workflow.stuck && <StuckSteps key={workflow.createdMs} workflow={workflow} stuck={workflow.stuck} />}
+            {workflow.stuck && <StuckSteps key={workflow.state} workflow={workflow} stuck={workflow.stuck} />}
             <div class="workflow-layout">
               <Timeline key={workflow.createdMs} workflow={workflow} query={query} />
               <div class="columns">

@@ -53,6 +53,7 @@ export class DashboardPlugin implements Dashboard {
   readonly #settings: CliDashboardSettings;
   readonly #token: string | false;
   readonly #isTokenGenerated: boolean;
+  #api: Api | undefined;
   #server: DashboardServer | undefined;
   #closeContext: (() => Promise<unknown>) | undefined;
 
@@ -74,6 +75,11 @@ export class DashboardPlugin implements Dashboard {
     return url === undefined || this.#token === false ? url : `${url}#token=${encodeURIComponent(this.#token)}`;
   }
 
+  /** Such as `GET overview`. Empty unless the dashboard runs. */
+  get routeNames(): readonly string[] {
+    return this.#api?.routeNames ?? [];
+  }
+
   get #browserUrl(): string | undefined {
     return this.url && (this.options.publicUrl ?? this.url).replace(/\/?$/, '/');
   }
@@ -92,11 +98,8 @@ export class DashboardPlugin implements Dashboard {
       const routes = [sessionRoutes, overviewRoutes, messageRoutes, deadLetterRoutes, workflowRoutes].flatMap((of) =>
         of(context),
       );
-      this.#server = new DashboardServer(
-        new Api(routes, context, maskingOf(context)),
-        new AccessControl(this.#token, this.options),
-        context.logger,
-      );
+      this.#api = new Api(routes, context, maskingOf(context));
+      this.#server = new DashboardServer(this.#api, new AccessControl(this.#token, this.options), context.logger);
       await this.#server.listen(this.options, this.#settings.preferredPort);
     } catch (error) {
       await this.onClose();
@@ -116,7 +119,7 @@ export class DashboardPlugin implements Dashboard {
   async onClose(): Promise<void> {
     const closeContext = this.#closeContext;
     this.#server?.close();
-    this.#server = this.#closeContext = undefined;
+    this.#api = this.#server = this.#closeContext = undefined;
     await closeContext?.();
   }
 }

@@ -1,5 +1,4 @@
 // How a view declares its HTTP routes.
-import type { Redact } from '../core/outcome/redaction.js';
 import type { LogFields } from '../ports/logger.js';
 import type { ValuePreview } from './value-preview.js';
 
@@ -18,7 +17,7 @@ export interface RouteRequest {
    * Redacts and truncates a value. Its download link repeats this read and returns the value of the same `name` whole,
    * so the name must be stable and unique in the response.
    */
-  readonly createPreview: (name: string, value: unknown, redact?: Redact, maxLength?: number) => Promise<ValuePreview>;
+  readonly createPreview: (name: string, value: unknown, maxLength?: number) => Promise<ValuePreview>;
 }
 
 export interface Route {
@@ -26,7 +25,7 @@ export interface Route {
   readonly path: string;
   /** Names a change in the log. Undefined for a read. */
   readonly loggedActionName: string | undefined;
-  /** Returns the response, or a promise of it. */
+  /** Returns the response, or a promise of it. The server masks it, so only a text that is cut needs a rule earlier. */
   readonly handle: (request: RouteRequest) => unknown;
 }
 

@@ -1,5 +1,6 @@
 // Turns payloads, results and errors into redacted text of bounded length.
-import { redactText, type Redact } from '../core/outcome/redaction.js';
+import type { Redact } from '../core/outcome/redaction.js';
+import { maskText } from '../operations/mask-text.js';
 import { renderStart, type RenderedStart } from '../operations/render-value.js';
 
 export { renderValue } from '../operations/render-value.js';
@@ -11,7 +12,7 @@ export interface ValuePreview extends RenderedStart {
 
 /** For short strings such as keys. Redacts first, because a pattern may not match half of a secret. */
 export function previewText(text: string, redact?: Redact, maxLength = 1_024): string {
-  const redacted = redactText(text, redact);
+  const redacted = maskText(text, redact);
   return redacted.length > maxLength ? `${withoutHalfCharacter(redacted.slice(0, maxLength))}…` : redacted;
 }
 

@@ -141,7 +141,7 @@ describe('`resume-all`', () => {
     });
 
     expect(code).toBe(1);
-    expect(stderr).toMatch(/Skipped: .*"a" is not resumed, because it crashes its workers/);
+    expect(stderr).toMatch(/Skipped: .*"a" is now blocked; review it/);
   });
 });
 

@@ -117,7 +117,7 @@ describe('`mark-done --all-steps`', () => {
     );
 
     await settle();
-    expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('now waits at other steps') });
+    expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('has changed since it was shown') });
     expect(await stateOf('parent')).toEqual(['stuck', 'charge', 'pack', 'pack', 'pack']);
   });
 });

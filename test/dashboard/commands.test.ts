@@ -84,5 +84,5 @@ it('`pulsework dashboard` starts while the workflow store cannot be opened, and 
 
   mkdirSync(folder);
 
-  await expect.poll(async () => (await callApi(command, 'workflows/names')).body).toEqual(['ship']);
+  await expect.poll(async () => (await callApi(command, 'workflows/names')).body).toEqual({ names: ['ship'] });
 });

@@ -5,6 +5,7 @@ import { defineWorkflow, memoryWorkflowStore, type WorkflowsOptions } from 'puls
 import { expect, it, type TestContext } from 'vitest';
 import { z } from 'zod';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
+import { callApi } from '../support/dashboard-api.js';
 import { confirmAction, showsStatus } from '../support/workflow/dashboard-shop.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { stuckRefunds } from '../support/workflow/stuck-refunds.js';
@@ -37,6 +38,15 @@ async function openOrder(context: TestContext, status: string, down: readonly st
   const page = await browser.open(context, shop.board, '/workflows/order/A');
   await showsStatus(page, status);
   return { ...shop, ledger, page, dialog: page.getByRole('dialog') };
+}
+
+/** A fork changes the state of its original, which would close a dialog that the page opens too early. */
+async function forkAndReload({ board, workflows, page }: Awaited<ReturnType<typeof openOrder>>, from?: string) {
+  const stateOf = async () => (await callApi<{ state: string }>(board, 'workflows/show?name=order&id=A')).body.state;
+  const before = await stateOf();
+  await workflows.fork('order', 'A', { id: 'B', from });
+  await expect.poll(stateOf, WAIT).not.toBe(before);
+  await page.reload();
 }
 
 async function openStuckRefund(context: TestContext) {
@@ -126,7 +136,8 @@ it('no retry, fork or cancellation can be confirmed before its preview', async (
 });
 
 it('the Fork dialog names the refunded charge that it repeats, and a refused retry cannot be confirmed', async (context) => {
-  const { page, dialog, workflows } = await openOrder(context, 'failed', ['ship']);
+  const opened = await openOrder(context, 'failed', ['ship']);
+  const { page, dialog } = opened;
 
   await button(page, 'Fork').click();
   await dialog
@@ -134,15 +145,16 @@ it('the Fork dialog names the refunded charge that it repeats, and a refused ret
     .waitFor();
   await page.keyboard.press('Escape');
 
-  await workflows.fork('order', 'A', { id: 'B' });
+  await forkAndReload(opened);
   await button(page, 'Retry').click();
   await dialog.getByText('has work that may still stand: fork "B"').waitFor();
   expect(await confirmButton(page).isDisabled()).toBe(true);
 });
 
 it('a fork under the id of an earlier fork is rejected', async (context) => {
-  const { page, dialog, ledger, workflows, reaches } = await openOrder(context, 'completed', []);
-  await workflows.fork('order', 'A', { id: 'B', from: 'ship' });
+  const opened = await openOrder(context, 'completed', []);
+  const { page, dialog, ledger, reaches } = opened;
+  await forkAndReload(opened, 'ship');
   await reaches('order', 'B', 'completed');
 
   await page.getByRole('option', { name: 'step charge' }).click();

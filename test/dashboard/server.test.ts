@@ -25,14 +25,18 @@ async function startServer(options: DashboardOptions = {}) {
   const { logger, lines } = recordedLog();
   const removed: string[] = [];
   const routes = [
-    getRoute('item', ({ createPreview, text }) => createPreview('payload', LONG + text('id'), [/secret-\d+/])),
+    getRoute('item', ({ createPreview, text }) => createPreview('payload', LONG + text('id'))),
     getRoute('nested', ({ createPreview }) => createPreview('payload', NESTED)),
     postRoute('remove', 'remove an item', ({ text, addLogFields }) => {
       addLogFields({ id: text('id') });
       removed.push(text('id'));
     }),
   ];
-  const api = new Api(routes, { logger, readOnly: options.readOnly ?? false });
+  const api = new Api(
+    routes,
+    { logger, readOnly: options.readOnly ?? false, notifyChange: () => undefined },
+    { rule: [/secret-\d+/] },
+  );
   const server = closedAfterTest(new DashboardServer(api, new AccessControl(TOKEN, options), logger));
   await server.listen({ port: 0 });
   /** Unlike fetch, this can set the Host header. It always connects to the test's server. */

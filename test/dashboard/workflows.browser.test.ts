@@ -311,11 +311,17 @@ test('each dialog that retries or forks names the finished work that it repeats'
 });
 
 test('an operator starts a workflow, forks it and deletes the fork', async (context) => {
-  const { board, workflows } = await openShop(context);
+  const box = defineWorkflow({
+    name: 'box',
+    version: 1,
+    input: z.string(),
+    run: (flow, text) => flow.step('pack', () => text),
+  });
+  const { board, workflows } = await openShop(context, { definitions: [box] });
   const page = await browser.open(context, board, '/workflows');
   const submit = async (button: string, fields: Record<string, string>): Promise<void> => {
     await page.getByRole('button', { name: button, exact: true }).click();
-    if (button !== 'Fork') await page.locator('dialog select').selectOption('parcel');
+    if (button !== 'Fork') await page.locator('dialog select').selectOption('box');
     for (const [name, value] of Object.entries(fields)) await page.locator(`dialog [name=${name}]`).fill(value);
     await screenshots(page, `workflows-${button.split(' ')[0]}`);
     await page.locator('dialog [type=submit]').click();
@@ -324,7 +330,7 @@ test('an operator starts a workflow, forks it and deletes the fork', async (cont
   };
 
   await submit('Start a workflow', { id: 'first', input: '"tea"' });
-  await submit('Fork', { forkId: 'second' });
+  await submit('Fork', { forkId: 'second', from: 'pack' });
   await confirmAction(page, 'Delete');
 
   expect(await workflows.list()).toMatchObject([{ id: 'first', result: 'tea' }]);
@@ -355,7 +361,7 @@ test('an open dialog does not act on a new workflow that has taken the id', asyn
   await finish('first');
   await replace('second');
   await page.getByRole('button', { name: 'Terminate workflow' }).click();
-  await page.locator('dialog').getByText('was replaced by a new workflow').waitFor();
+  await page.locator('dialog').getByText('has changed since it was shown').waitFor();
 
   await finish('second');
   await page.unrouteAll();

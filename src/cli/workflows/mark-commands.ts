@@ -1,7 +1,7 @@
 // `pulsework workflows mark-done | mark-failed | mark-done-all | mark-failed-all`.
 import type { Command } from 'commander';
 import { pluralizeCount } from '../../core/base/pluralize.js';
-import { performAction } from '../../operations/workflows/actions.js';
+import { performAction, requireWorkflowRecord } from '../../operations/workflows/actions.js';
 import { markWorkflows, selectWorkflowsToMark } from '../../operations/workflows/bulk-marks.js';
 import { describeMark, nameStuckStep, warningsAboutMark } from '../../operations/workflows/mark-texts.js';
 import { MARKS, previewMark, type MarkRequest, type StuckStepSummary } from '../../operations/workflows/marks.js';
@@ -65,8 +65,13 @@ async function markOne(cli: Cli, key: WorkflowKey, request: MarkRequest, { dryRu
   const kind = `mark-${mark}` as const;
   const operations = await openWorkflowOperations(cli);
   const client = operations.clientFor(key.name);
-  const history = await client.history(key.name, key.id);
-  const { createdMs, run, steps, fingerprint } = previewMark(history, request, operations.redactRuleFor(key.name));
+  const record = await requireWorkflowRecord(client.handle(key.name, key.id));
+  const { createdMs, run, state, steps } = await previewMark(
+    client,
+    record,
+    request,
+    operations.redactRuleFor(key.name),
+  );
   const [only] = steps.length === 1 ? steps : [];
   const what = only === undefined ? `${steps.length} steps` : nameStuckStep(only);
   const subject = `${what} in workflow ${describeKey(key)} as ${mark}`;
@@ -83,7 +88,7 @@ async function markOne(cli: Cli, key: WorkflowKey, request: MarkRequest, { dryRu
     return;
   }
   await cli.confirm(`${describeMark(mark, steps)} Mark ${subject}?`);
-  const { outcome } = await performAction(client, { ...key, createdMs, run }, { kind, step, fingerprint });
+  const { outcome } = await performAction(client, { ...key, createdMs, run, state }, { kind, step });
   cli.printResult({ ...about, action: outcome }, () => cli.out.printLine(`Workflow ${describeKey(key)}: ${outcome}.`));
   for (const note of await pausedTypeNotes(operations, key.name)) cli.out.printToStderr(note);
 }

@@ -1,13 +1,15 @@
-// Runs the views' routes. Read-only mode, the change log and downloads are implemented here for all of them.
+// Runs the views' routes. Read-only mode, masking, repeats, the change log and downloads are implemented here for all.
 import type { IncomingMessage } from 'node:http';
 import { ConfigurationError, toError } from '../../core/base/errors.js';
 import type { Redact } from '../../core/outcome/redaction.js';
+import { maskTexts } from '../../operations/masked-texts.js';
 import { renderCompact, type RenderedValue } from '../../operations/render-value.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { DashboardContext } from '../context.js';
 import type { Masking } from '../masking.js';
 import { previewText, previewValue } from '../value-preview.js';
-import { HttpError, type Route } from '../route.js';
+import { HttpError, type Route, type RouteRequest } from '../route.js';
+import { AnsweredRequests } from './answered-requests.js';
 import { hideTokens } from './hidden-tokens.js';
 import { createParameterReaders, readBody } from './parameters.js';
 import { ValuePreviewCache } from './value-preview-cache.js';
@@ -20,15 +22,16 @@ export interface Reply {
   readonly needsIndentation?: boolean;
 }
 
-type ApiContext = Pick<DashboardContext, 'logger' | 'readOnly'>;
+type ApiContext = Pick<DashboardContext, 'logger' | 'readOnly' | 'notifyChange'>;
 
 export class Api {
   readonly #routes: ReadonlyMap<string, Route>;
   readonly #context: ApiContext;
-  readonly #masking: Masking | undefined;
+  readonly #masking: Pick<Masking, 'rule'>;
   readonly #previewCache = new ValuePreviewCache();
+  readonly #answered = new AnsweredRequests<Reply>();
 
-  constructor(routes: readonly Route[], context: ApiContext, masking?: Masking) {
+  constructor(routes: readonly Route[], context: ApiContext, masking: Pick<Masking, 'rule'>) {
     this.#routes = new Map(
       routes.map((each) => [`${each.loggedActionName === undefined ? 'GET' : 'POST'} ${each.path}`, each]),
     );
@@ -36,10 +39,14 @@ export class Api {
     this.#masking = masking;
   }
 
+  /** Such as `GET overview`. */
+  get routeNames(): readonly string[] {
+    return [...this.#routes.keys()];
+  }
+
   async reply(request: IncomingMessage, path: string, query: URLSearchParams, signal: AbortSignal): Promise<Reply> {
     const reply = await this.#route(request, path, query, signal).catch((error: unknown) =>
-      // A route masks the text of its own HttpError.
-      errorReply(error, error instanceof HttpError ? undefined : this.#masking?.rule),
+      errorReply(error, this.#masking.rule),
     );
     return this.#context.readOnly ? { ...reply, body: hideTokens(reply.body) } : reply;
   }
@@ -60,7 +67,8 @@ export class Api {
       ...createParameterReaders(params),
       signal,
       addLogFields: () => undefined,
-      createPreview: async (name, value, redact, maxLength) => {
+      createPreview: async (name, value, maxLength) => {
+        const redact = this.#masking.rule;
         if (name === download) whole = await renderCompact(value, redact);
         // The reply to a download has no previews.
         if (download !== undefined) return previewValue('', undefined, '');
@@ -68,7 +76,7 @@ export class Api {
         return this.#previewCache.previewOf(link, value, redact, maxLength);
       },
     });
-    if (download === undefined) return jsonReply(200, result);
+    if (download === undefined) return this.#maskedReply(result);
     if (whole === undefined) throw new HttpError(404, 'the value is no longer available; reload the page');
     return {
       status: 200,
@@ -83,24 +91,46 @@ export class Api {
     const line: Record<string, unknown> = { action: route.loggedActionName, ...clientLogFields(request) };
     try {
       if (readOnly) throw new HttpError(403, 'the dashboard is read-only');
-      const result = await route.handle({
-        ...createParameterReaders(await readBody(request)),
+      const params = await readBody(request);
+      return await this.#answered.answer(route.path, params, async () => {
+        const result = await this.#change(route, params, signal, line);
+        logger.info('dashboard change', line);
+        return this.#maskedReply(result);
+      });
+    } catch (error) {
+      // The message about invalid input may quote a payload.
+      const reason =
+        statusOf(error) === 400 ? 'invalid input' : previewText(toError(error).message, this.#masking.rule);
+      logger.warn('dashboard change failed', { ...line, error: reason });
+      throw error;
+    }
+  }
+
+  /** @param line receives the route's log fields */
+  async #change(
+    route: Route,
+    params: RouteRequest['params'],
+    signal: AbortSignal,
+    line: Record<string, unknown>,
+  ): Promise<unknown> {
+    try {
+      return await route.handle({
+        ...createParameterReaders(params),
         signal,
         addLogFields: (fields) => {
           for (const [name, value] of Object.entries(fields)) {
             line[name] = typeof value === 'string' ? previewText(value) : value;
           }
         },
-        createPreview: (_, value, redact, maxLength) => this.#previewCache.previewOf('', value, redact, maxLength),
+        createPreview: (_, value, maxLength) => this.#previewCache.previewOf('', value, this.#masking.rule, maxLength),
       });
-      logger.info('dashboard change', line);
-      return jsonReply(200, result);
-    } catch (error) {
-      // The message about invalid input may quote a payload.
-      const reason = statusOf(error) === 400 ? 'invalid input' : previewText(toError(error).message);
-      logger.warn('dashboard change failed', { ...line, error: reason });
-      throw error;
+    } finally {
+      this.#context.notifyChange();
     }
+  }
+
+  #maskedReply(result: unknown): Reply {
+    return jsonReply(200, maskTexts(result, this.#masking.rule));
   }
 }
 

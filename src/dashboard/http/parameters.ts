@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { HttpError, type RouteRequest } from '../route.js';
 
 type Params = RouteRequest['params'];
+export type ParameterReaders = Pick<RouteRequest, 'params' | 'text' | 'optionalText' | 'optionalNumber'>;
 
 const MAX_BODY_BYTES = 1_024 * 1_024;
 
@@ -28,9 +29,7 @@ export async function readBody(request: IncomingMessage): Promise<Params> {
   throw new HttpError(400, 'the body must be a JSON object');
 }
 
-export function createParameterReaders(
-  params: Params,
-): Pick<RouteRequest, 'params' | 'text' | 'optionalText' | 'optionalNumber'> {
+export function createParameterReaders(params: Params): ParameterReaders {
   const optionalText = (name: string): string | undefined => {
     const value = params[name];
     if (value === undefined || typeof value === 'string') return value;

@@ -10,8 +10,7 @@ import type {
 } from '../../operations/dead-letters/browsing/types.js';
 import type { DashboardContext } from '../context.js';
 import { deadLetterServiceOf, type DeadLetterService } from '../dead-letter-service.js';
-import { previewText, type ValuePreview } from '../value-preview.js';
-import { maskingOf } from '../masking.js';
+import type { ValuePreview } from '../value-preview.js';
 import { HttpError, postRoute, getRoute, type Route, type RouteRequest } from '../route.js';
 
 const MAX_PAGE_SIZE = 50;
@@ -33,8 +32,6 @@ export function deadLetterRoutes(context: DashboardContext): Route[] {
 }
 
 function readRoutes(context: DashboardContext): Route[] {
-  const maskError = (job: RedriveOrPurgeJob): RedriveOrPurgeJob =>
-    job.error === undefined ? job : { ...job, error: previewText(job.error, maskingOf(context).rule) };
   return [
     getRoute('dead-letters/groups', (request) =>
       requireDeadLetterService(context).browser.listGroups(request.optionalText('handler'), ...pageRangeOf(request)),
@@ -66,9 +63,9 @@ function readRoutes(context: DashboardContext): Route[] {
         traceUrl: detail.traceId && context.traceUrl?.replaceAll('{traceId}', detail.traceId),
       };
     }),
-    getRoute('dead-letters/changes', () => (deadLetterServiceOf(context)?.changes.list() ?? []).map(maskError)),
+    getRoute('dead-letters/changes', () => deadLetterServiceOf(context)?.changes.list() ?? []),
     getRoute('dead-letters/change', (request) =>
-      mapConflictErrors(() => maskError(requireDeadLetterService(context).changes.get(request.text('change')))),
+      mapConflictErrors(() => requireDeadLetterService(context).changes.get(request.text('change'))),
     ),
   ];
 }

@@ -1,12 +1,13 @@
 // The routes that pause and resume a handler and unblock its keys: on all workers with the `status` option, otherwise in
 // this process.
 import type { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
-import { sendCommand, type CommandResult } from '../../operations/workers/worker-commands.js';
+import { sendCommand, waitUntilCaughtUp, type CommandResult } from '../../operations/workers/worker-commands.js';
 import { unblock } from '../../runtime/status/handler-controls.js';
 import { handlerIdentityOf } from '../../runtime/status/handler-identity.js';
 import type { CommandAction } from '../../runtime/status/report-types.js';
 import type { DashboardContext } from '../context.js';
 import { HttpError, postRoute, type Route, type RouteRequest } from '../route.js';
+import { requireShownState } from '../shown-state.js';
 
 export function handlerControlRoutes(
   context: DashboardContext,
@@ -18,11 +19,11 @@ export function handlerControlRoutes(
     if (allWorkers === undefined) return controlLocalHandler(context, handler, command);
     const plan = context.getHandlerPlans().find(({ name }) => name === handler);
     if (plan === undefined) throw new HttpError(404, `There is no handler "${handler}".`);
-    const result = await sendCommand(
-      allWorkers.ensureWatching(),
-      { ...handlerIdentityOf(plan), ...command },
-      { spec: plan.spec },
-    );
+    const watch = allWorkers.ensureWatching();
+    await waitUntilCaughtUp(watch);
+    // A handler's state is the id of its pause.
+    requireShownState(request, watch.pauses.findPause(handlerIdentityOf(plan))?.id ?? '', `handler "${handler}"`);
+    const result = await sendCommand(watch, { ...handlerIdentityOf(plan), ...command }, { spec: plan.spec });
     request.addLogFields({ confirmed: result.confirmed.length, unconfirmed: result.unconfirmed.length });
     return result;
   };

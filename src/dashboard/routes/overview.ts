@@ -1,11 +1,12 @@
 // The routes of the overview, the handler view and the list of workers.
 import { Monitor, type WorkflowFigures } from '../../operations/monitor/monitor.js';
 import { readOutboxBacklog } from '../../operations/monitor/outbox-figures.js';
+import type { WorkflowProblem } from '../../operations/monitor/types.js';
 import { buildWorkflowWaits } from '../../operations/monitor/waiting.js';
 import { WorkerReportCollector } from '../../operations/monitor/worker-snapshots.js';
+import { withoutCommands } from '../command-wording.js';
 import type { DashboardContext } from '../context.js';
 import { deadLetterServiceOf } from '../dead-letter-service.js';
-import { maskingOf } from '../masking.js';
 import { HttpError, getRoute, type Route } from '../route.js';
 import { handlerControlRoutes } from './handler-controls.js';
 import { brokerProbeFor } from './session.js';
@@ -27,24 +28,29 @@ export function overviewRoutes(context: DashboardContext): Route[] {
     brokerProbe: context.getOrCreateService(brokerProbeFor),
     countDeadLetters: async () => deadLetterServiceOf(context)?.browser.countLettersByQueue() ?? [],
     countLettersByOwner: async (queue) => deadLetterServiceOf(context)?.browser.countLettersByOwner(queue),
-    workflowProblems: () => context.getOrCreateService(workflowOperations).listProblemGroups(),
+    workflowProblems: () => listWorkflowProblems(context),
     workflowSummaries: () => summarizeWorkflows(context),
     readOutbox: outbox && (() => readOutboxBacklog(outbox.store, clock, worker !== undefined)),
   });
   context.onClose(() => monitor.close());
   context.onClose(() => allWorkers?.close());
-  const masking = maskingOf(context);
+  context.onChange(() => monitor.expireCounts());
   return [
-    getRoute('overview', async () => masking.maskFigures(await monitor.overview())),
+    getRoute('overview', () => monitor.overview()),
     getRoute('handler', async (request) => {
       const name = request.text('handler');
       const detail = await monitor.handlerDetail(name);
       if (detail === undefined) throw new HttpError(404, `There is no handler "${name}".`);
-      return { ...masking.maskFigures(detail), policy: detail.policy };
+      return detail;
     }),
-    getRoute('workers', async () => masking.maskFigures(await monitor.workers())),
+    getRoute('workers', () => monitor.workers()),
     ...handlerControlRoutes(context, allWorkers),
   ];
+}
+
+async function listWorkflowProblems(context: DashboardContext): Promise<WorkflowProblem[]> {
+  const groups = await context.getOrCreateService(workflowOperations).listProblemGroups();
+  return groups.map((group) => ({ ...group, reason: group.reason && withoutCommands(group.reason) }));
 }
 
 async function summarizeWorkflows(context: DashboardContext): Promise<WorkflowFigures[]> {

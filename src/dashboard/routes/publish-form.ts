@@ -5,7 +5,6 @@ import { LocalHandlers } from '../../operations/dead-letters/local-handlers.js';
 import { describeJsonSyntaxError } from '../../operations/json-input.js';
 import { describeFailureBeforePublish, publishJson, type PublishJsonOptions } from '../../operations/publish-json.js';
 import { hasPublishHooks, publishWithPlugins, type PublishOutcome } from '../../operations/publish-with-plugins.js';
-import { redactAndTruncate } from '../../runtime/status/display-text.js';
 import type { DashboardContext } from '../context.js';
 import { applicationOptionsOf } from '../dead-letter-service.js';
 import { HttpError, type RouteRequest } from '../route.js';
@@ -25,7 +24,7 @@ export async function publishFromForm(
   const { count, error } = outcome;
   if (error === undefined) return { count };
   const [status, text] = describeFailure(outcome, error);
-  throw new HttpError(status, redactAndTruncate(text, context.getHandlerPlans()));
+  throw new HttpError(status, text);
 }
 
 /** Begins with the fate of the message, which decides whether the operator may send the form again. */

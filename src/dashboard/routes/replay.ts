@@ -25,7 +25,7 @@ export interface ReplayRequest extends Pick<
   readonly replayId: string;
 }
 
-/** A replay or a count. Its key is masked. */
+/** A replay or a count. */
 export interface ReplayJob extends ReplayRequest, Partial<Omit<ReplayResult, 'replayId'>> {
   /** Unlike the replay id, it is never used again. */
   readonly id: string;
@@ -39,7 +39,7 @@ export function replayRoutes(context: DashboardContext): Route[] {
   context.onClose(() => jobs.whenEnded);
   return [
     getRoute('replay', () => jobs.latest),
-    postRoute('replay/cancel', 'cancel a replay', () => jobs.cancel()),
+    postRoute('replay/cancel', 'cancel a replay', (request) => jobs.cancel(request.optionalText('id'))),
     postRoute('replay', 'replay messages', (request) => {
       const asked = readReplayRequest(request, context.clock.now());
       logWithoutKey(request, asked);
@@ -89,7 +89,7 @@ class ReplayJobs {
   latest: ReplayJob | undefined;
   whenEnded: Promise<void> | undefined;
   readonly #context: DashboardContext;
-  /** The request behind `latest`, with its key in clear. */
+  /** The request behind `latest`. */
   #request: ReplayRequest | undefined;
   #cancellation: AbortController = new AbortController();
 
@@ -120,7 +120,9 @@ class ReplayJobs {
     });
   }
 
-  cancel(): void {
+  /** @param id that of the job which the operator saw. @throws HttpError 409 */
+  cancel(id: string | undefined): void {
+    if (id !== undefined && id !== this.latest?.id) throw new HttpError(409, 'another replay has begun since');
     this.#cancellation.abort();
   }
 
@@ -134,8 +136,7 @@ class ReplayJobs {
     const update = (change: Partial<ReplayJob>): void => void (this.latest &&= { ...this.latest, ...change });
     const replay = this.#prepare(request, cancellation.signal, update);
     const mask = (key: string): string => redactText(key, maskingOf(context).rule);
-    const key = request.key && mask(request.key);
-    this.latest = { ...request, key, id: randomUUID(), isRunning: true, canConfirm: false };
+    this.latest = { ...request, id: randomUUID(), isRunning: true, canConfirm: false };
     this.#request = request;
     this.#cancellation = cancellation;
     this.whenEnded = context

@@ -4,18 +4,17 @@ import { ignoreDamagedOrUnreadable, ignoreOutOfReach } from '../../core/records/
 import { hasEnded } from '../../core/records/workflow-journal.js';
 import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import { describeFailingStep } from '../../operations/workflows/failing-steps.js';
+import { readStuckSteps } from '../../operations/workflows/forward-retry.js';
 import { MARKS, summarizeStuckStep } from '../../operations/workflows/marks.js';
 import { startMessageOf } from '../../operations/workflows/start-message.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { hasOpenPause } from '../../workflow/pauses/pauses.js';
-import { acceptsMark, stuckStepsOf } from '../../workflow/records/stuck-commands.js';
-import { canGoForward } from '../../workflow/rerun/stuck-retry.js';
+import { acceptsMark, type StuckStep } from '../../workflow/records/stuck-commands.js';
 import { postRoute, type Route } from '../route.js';
 import { previewText } from '../value-preview.js';
 import { parseJsonValue } from './workflow-changes.js';
 import type { RunFacts, RunRequests, WorkflowRow } from './workflow-views.js';
-import { hasReceivedCancellation } from '../../workflow/records/received-cancellation.js';
 
 /** An outage can hold every item of a map. */
 const MAX_STUCK_STEPS_SHOWN = 20;
@@ -24,14 +23,16 @@ const QUERY_TIMEOUT_MS = seconds(10);
 const NO_REQUESTS: RunRequests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
+  const state = await operations.clientFor(record.name).stateOf(record);
   const requests = await readRequests(operations, record);
   return {
+    state,
     ...(await failureOf(operations, record)),
     ...requests,
     isTypePaused: await operations.isTypePaused(record.name),
     queries: operations.queryNamesOf(record),
     startMessage: startMessageOf(record),
-    stuck: await readStuckFacts(operations, record, requests).catch(ignoreOutOfReach),
+    stuck: await readStuckFacts(operations, record).catch(ignoreOutOfReach),
   };
 }
 
@@ -47,13 +48,10 @@ export async function readRequests(operations: WorkflowOperations, record: Workf
 async function readStuckFacts(
   operations: WorkflowOperations,
   { name, id, status }: WorkflowRecord,
-  { cancellation }: RunRequests,
 ): Promise<RunFacts['stuck']> {
   if (status !== 'stuck') return undefined;
-  const history = await operations.clientFor(name).history(name, id);
-  const steps = stuckStepsOf(history);
-  const isCancelled = cancellation === 'unread' || hasReceivedCancellation(history.journal);
-  const retryKind = isCancelled ? 'forced' : 'plain';
+  const client = operations.clientFor(name);
+  const steps = await readStuckSteps(client, await client.history(name, id));
   return {
     steps: steps.slice(0, MAX_STUCK_STEPS_SHOWN).map((step) => ({
       ...summarizeStuckStep(step, operations.redactRuleFor(name)),
@@ -61,9 +59,14 @@ async function readStuckFacts(
     })),
     count: steps.length,
     marks: MARKS.filter((mark) => steps.some(({ kind }) => acceptsMark(kind, mark))),
-    canResume: steps.length === 0 || steps.some(({ kind }) => kind !== 'unknown-effect'),
-    forwardRetry: canGoForward(history, true) ? retryKind : undefined,
+    canResume: canResume(steps),
+    forwardRetry: steps.find(({ forwardRetry }) => forwardRetry !== undefined)?.forwardRetry,
   };
+}
+
+/** No deploy answers the question about an unknown effect. */
+export function canResume(steps: readonly StuckStep[]): boolean {
+  return steps.length === 0 || steps.some(({ kind }) => kind !== 'unknown-effect');
 }
 
 /** A query runs the application's code, whose answer may contain a callback token. It is therefore treated as a change. */
@@ -75,7 +78,7 @@ export function queryRoute(operations: WorkflowOperations): Route {
     request.addLogFields({ query });
     const input = parseJsonValue(request, 'input');
     const answer = await operations.clientFor(name).query(name, id, query, input, { timeoutMs: QUERY_TIMEOUT_MS });
-    return { answer: await request.createPreview('answer', answer ?? null, operations.redactRuleFor(name)) };
+    return { answer: await request.createPreview('answer', answer ?? null) };
   });
 }
 

@@ -3,7 +3,7 @@ import type { Redact } from '../../core/outcome/redaction.js';
 import type { JournalError } from '../../core/records/workflow-journal.js';
 import { renderStart } from '../../operations/render-value.js';
 import { canRetry } from '../../operations/workflows/actions.js';
-import { describeErrorOrWait, describeScheduleTiming } from '../../operations/workflows/descriptions.js';
+import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
 import {
   MAX_CHILDREN_SHOWN,
   childrenToShow,
@@ -15,8 +15,8 @@ import { moveUserFramesFirst } from '../../operations/stack-trace.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { containsNonJsonType, fromStoredValue } from '../../workflow/define/plain-value.js';
 import { waitsForSignal } from '../../workflow/replay/command.js';
-import type { ScheduleDescription } from '../../workflow/schedules/schedules.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import { withoutCommands } from '../command-wording.js';
 import { previewText, renderValue, type ValuePreview } from '../value-preview.js';
 import type { RouteRequest } from '../route.js';
 import type { StuckStepSummary } from '../../operations/workflows/marks.js';
@@ -49,6 +49,8 @@ export interface RunRequests {
 }
 
 export interface RunFacts extends RunRequests {
+  /** A change sends it back, and is refused if the workflow has changed since. */
+  readonly state: string;
   readonly isTypePaused: boolean;
   /** Suggestions for a query's name. */
   readonly queries: readonly string[];
@@ -64,7 +66,7 @@ export interface StuckFacts {
   /** The marks that any step accepts. */
   readonly marks: readonly Mark[];
   readonly canResume: boolean;
-  /** Set if a retry replaces the waiting rollback. */
+  /** Set if a retry would be accepted, and replace the waiting rollback. */
   readonly forwardRetry: StuckStepSummary['forwardRetry'];
 }
 
@@ -111,15 +113,6 @@ export interface SpanView extends ValuePreviews {
   readonly progress: ValuePreview | undefined;
 }
 
-export interface ScheduleRow extends Omit<ScheduleDescription, 'input' | 'attributes'> {
-  readonly timing: string;
-  readonly isTypePaused: boolean;
-}
-
-export interface ScheduleView extends ScheduleRow {
-  readonly input: ValuePreview | undefined;
-}
-
 export function workflowRow(record: WorkflowRecord, redact: Redact | undefined): WorkflowRow {
   const { name, id, status, createdMs, endedMs } = record;
   const detail = describeErrorOrWait(record);
@@ -130,7 +123,7 @@ export function workflowRow(record: WorkflowRecord, redact: Redact | undefined):
     createdMs,
     endedMs,
     canRetry: canRetry(status),
-    detail: detail && previewText(detail, redact),
+    detail: detail && previewText(withoutCommands(detail), redact),
   };
 }
 
@@ -147,7 +140,7 @@ export async function workflowView(
     .filter((name) => declaredSignals?.includes(name) ?? previewText(name, redact) === name);
   return {
     ...workflowRow(record, redact),
-    ...(await previewRecordValues(record, request, redact)),
+    ...(await previewRecordValues(record, request)),
     version,
     run,
     retries,
@@ -191,14 +184,14 @@ export function spanRow(span: Span, redact: Redact | undefined): SpanRow {
 export async function spanView(span: Span, request: RouteRequest, redact: Redact | undefined): Promise<SpanView> {
   const skipped = Math.max(0, span.attempts.length - MAX_ATTEMPTS_SHOWN);
   return {
-    ...(await previewRecordValues({ ...span, result: span.value }, request, redact)),
+    ...(await previewRecordValues({ ...span, result: span.value }, request)),
     attempts: span.attempts.slice(skipped).map(({ error, ...attempt }, index) => ({
       ...attempt,
       number: skipped + index + 1,
       error: error && previewText(error.message, redact),
     })),
     heartbeatMs: span.heartbeat?.atMs,
-    progress: await previewStoredValue('progress', span.heartbeat?.progress, request, redact),
+    progress: await previewStoredValue('progress', span.heartbeat?.progress, request),
   };
 }
 
@@ -210,21 +203,7 @@ export async function historyPreview(
 ): Promise<ValuePreview> {
   const decoded = redact === undefined ? history : decodeForPreview(history);
   const hasSecret = decoded !== history && (await renderStart(decoded, redact, 0)).redacted;
-  return request.createPreview('history', hasSecret ? decoded : history, redact);
-}
-
-export function scheduleRow(
-  schedule: ScheduleDescription,
-  isTypePaused: boolean,
-  redact: Redact | undefined,
-): ScheduleRow {
-  const { input: _input, attributes: _attributes, error, ...rest } = schedule;
-  return {
-    ...rest,
-    isTypePaused,
-    timing: describeScheduleTiming(schedule),
-    error: error && previewText(error, redact),
-  };
+  return request.createPreview('history', hasSecret ? decoded : history);
 }
 
 /** Redacts them as an object, so that a rule for a payload's field also hides the attribute of that name. */
@@ -239,12 +218,13 @@ function redactAttributes({ attributes }: WorkflowRecord, redact: Redact | undef
 async function previewRecordValues(
   { input, result, error }: Pick<WorkflowRecord, 'input' | 'result' | 'error'>,
   request: RouteRequest,
-  redact: Redact | undefined,
 ): Promise<ValuePreviews> {
   return {
-    input: await previewStoredValue('input', input, request, redact),
-    result: await previewStoredValue('result', result, request, redact),
-    error: error && (await request.createPreview('error', formatJournalError(error), redact)),
+    input: await previewStoredValue('input', input, request),
+    result: await previewStoredValue('result', result, request),
+    error:
+      error &&
+      (await request.createPreview('error', formatJournalError({ ...error, message: withoutCommands(error.message) }))),
   };
 }
 
@@ -252,9 +232,8 @@ async function previewStoredValue(
   name: string,
   value: unknown,
   request: RouteRequest,
-  redact?: Redact,
 ): Promise<ValuePreviews['input']> {
-  return value === undefined ? undefined : request.createPreview(name, decodeForPreview(value), redact);
+  return value === undefined ? undefined : request.createPreview(name, decodeForPreview(value));
 }
 
 /** A preview only reads the value, so plain JSON needs no copy. */

@@ -41,16 +41,18 @@ export async function selectWorkflowsToMark(
 
 async function previewIfWaiting(
   operations: WorkflowOperations,
-  { name, id }: WorkflowRecord,
+  record: WorkflowRecord,
   request: MarkRequest,
 ): Promise<MarkPreview | undefined> {
+  const { name, id } = record;
   const { mark, step } = request;
-  const history = await operations.clientFor(name).history(name, id);
+  const client = operations.clientFor(name);
+  const history = await client.history(name, id);
   const isWaiting = stuckStepsOf(history).some(
     ({ kind, stepName, stepNumber }) =>
       acceptsMark(kind, mark) && (typeof step === 'object' || step === stepName || step === stepNumber),
   );
-  return isWaiting ? previewMark(history, request, operations.redactRuleFor(name)) : undefined;
+  return isWaiting ? previewMark(client, record, request, operations.redactRuleFor(name)) : undefined;
 }
 
 /**
@@ -60,17 +62,13 @@ async function previewIfWaiting(
 export async function markWorkflows(
   operations: WorkflowOperations,
   { mark, step }: MarkRequest,
-  targets: readonly (WorkflowTarget & Pick<MarkPreview, 'fingerprint'>)[],
+  targets: readonly (WorkflowTarget & Pick<MarkPreview, 'state'>)[],
   onProgress?: (done: number) => void,
 ): Promise<BulkResult> {
   const skipped: BulkResult['skipped'][number][] = [];
-  for (const [index, { name, id, createdMs, fingerprint }] of targets.entries()) {
+  for (const [index, { name, id, state }] of targets.entries()) {
     try {
-      await performAction(
-        operations.clientFor(name),
-        { name, id, createdMs },
-        { kind: `mark-${mark}`, step, fingerprint },
-      );
+      await performAction(operations.clientFor(name), { name, id, state }, { kind: `mark-${mark}`, step });
     } catch (error) {
       skipped.push({ name, id, reason: skipReasonOf({ name, id }, error) });
     }

@@ -2,9 +2,9 @@
 import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { selectStuckSteps, type StepSelector } from '../../workflow/client/mark-steps.js';
-import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
+import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { Mark, StuckStep } from '../../workflow/records/stuck-commands.js';
-import { shortHash } from '../../workflow/values/run-values.js';
+import { readStuckSteps } from './forward-retry.js';
 
 export const MARKS: readonly Mark[] = ['done', 'failed'];
 
@@ -28,23 +28,23 @@ export interface StuckStepSummary extends Pick<
 }
 
 export interface MarkPreview extends Pick<WorkflowRecord, 'name' | 'id' | 'createdMs' | 'run'> {
+  readonly state: string;
   readonly steps: readonly StuckStepSummary[];
-  /** Identifies the run and the steps. The action is rejected if it would mark others. */
-  readonly fingerprint: string;
 }
 
 /** @throws WorkflowError ILLEGAL_STATE, as the action would */
-export function previewMark(history: WorkflowHistory, { mark, step }: MarkRequest, redact?: Redact): MarkPreview {
-  const { name, id, createdMs, run } = history.record;
-  const steps = selectStuckSteps(history, mark, step);
-  return {
-    name,
-    id,
-    createdMs,
-    run,
-    steps: steps.map((each) => summarizeStuckStep(each, redact)),
-    fingerprint: shortHash(JSON.stringify([run, steps.map(({ kind, stepNumber }) => [kind, stepNumber])])),
-  };
+export async function previewMark(
+  client: WorkflowClient,
+  record: WorkflowRecord,
+  { mark, step }: MarkRequest,
+  redact: Redact | undefined,
+): Promise<MarkPreview> {
+  const { name, id, createdMs, run } = record;
+  const state = await client.stateOf(record);
+  const history = await client.history(name, id);
+  const numbers = new Set(selectStuckSteps(history, mark, step).map(({ at }) => at));
+  const steps = (await readStuckSteps(client, history)).filter(({ at }) => numbers.has(at));
+  return { name, id, createdMs, run, state, steps: steps.map((each) => summarizeStuckStep(each, redact)) };
 }
 
 export function summarizeStuckStep(step: StuckStep, redact: Redact | undefined): StuckStepSummary {

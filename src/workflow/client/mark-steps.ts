@@ -11,7 +11,7 @@ import { acceptsMark, stepNumberOf, stuckStepsOf, type Mark, type StuckStep } fr
 import { COMPLETED_CHILD_REMEDY, stuckRunError } from '../records/stuck-questions.js';
 import type { ClientHost } from './client-host.js';
 import { readWorkflow } from './rerun.js';
-import { leaseStuckRun, nextEntryMs, runChangedError, writeAndRelease } from './stuck-lease.js';
+import { leaseStuckRun, nextEntryMs, runChangedError, stateChangedError, writeAndRelease } from './stuck-lease.js';
 
 /** The name of a step or child, its number if several have that name, or all at which the run waits. */
 export type StepSelector = string | number | { readonly all: true };
@@ -24,7 +24,7 @@ const WORDS_BY_MARK = {
 } as const;
 
 /**
- * @param seed identifies the run that the caller has seen
+ * @param expected the run as the caller has seen it
  * @returns what was marked
  * @throws WorkflowError WORKFLOW_NOT_FOUND or ILLEGAL_STATE
  */
@@ -33,15 +33,18 @@ export async function markSteps(
   key: WorkflowKey,
   mark: Mark,
   step: StepSelector,
-  seed?: string,
+  expected?: Run,
 ): Promise<readonly StuckStep[]> {
   checkStepArgument(mark, step);
   // This check takes no lease, so a mistaken call disturbs no worker.
   const seen = await readWorkflow(host, key);
-  if (seen.record.seed !== (seed ?? seen.record.seed)) throw runChangedError(key);
+  if (seen.record.seed !== (expected ?? seen).record.seed) throw runChangedError(key);
   selectStuckSteps(seen, mark, step);
 
-  const { leased, checked: marked } = await leaseStuckRun(host, seen, (run) => selectStuckSteps(run, mark, step));
+  const { leased, checked: marked } = await leaseStuckRun(host, seen, (run) => {
+    if (run.journal.length !== (expected ?? run).journal.length) throw stateChangedError(key);
+    return selectStuckSteps(run, mark, step);
+  });
   const atMs = nextEntryMs(host, leased);
   const entries = marked.map((each) => toAnswerEntry(each, mark, atMs));
   const others = stuckStepsOf(leased).filter(({ at }) => !marked.some((each) => each.at === at));

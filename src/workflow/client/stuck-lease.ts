@@ -13,6 +13,10 @@ export function runChangedError(key: WorkflowKey): Error {
   return wrongStateError(key, 'has been retried or replaced since; review it and try again');
 }
 
+export function stateChangedError(key: WorkflowKey): Error {
+  return wrongStateError(key, 'has changed since it was shown; review it and try again');
+}
+
 /** A resume is an answer, also before a worker has read it. */
 export function hasUnreadResume({ inbox }: Pick<WorkflowSnapshot, 'inbox'>): boolean {
   return inbox.some((event) => decodeEvent(event).kind === 'resume');

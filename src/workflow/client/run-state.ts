@@ -1,0 +1,55 @@
+// Sums up the facts about a run on which an operator's decision rests, so that a request can name what its operator saw.
+import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
+import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { startIdOf } from '../events/run-identity.js';
+import { hasOpenPause } from '../pauses/pauses.js';
+import { decodeEventFor } from '../records/inbox-item.js';
+import { shortHash } from '../values/run-values.js';
+import type { ClientHost } from './client-host.js';
+
+/** A run that crashes its workers alternates between running and blocked, which is no change to an operator. */
+export function isSameStatus(a: string, b: string): boolean {
+  return withoutBlocked(a) === withoutBlocked(b);
+}
+
+function withoutBlocked(status: string): string {
+  return status === ('blocked' satisfies WorkflowStatus) ? 'running' : status;
+}
+
+/**
+ * The state changes with the status, a retry, a fork, a pause, a cancellation and any entry of a stuck run. It does not
+ * change with the progress of a running workflow, which could otherwise never be stopped.
+ */
+export async function readRunState(host: ClientHost, record: WorkflowRecord): Promise<string> {
+  const { status, retries = 0 } = record;
+  const reads = hasEnded(status) ? [listForkIds] : [isPaused, isCancelled, countEntriesIfStuck];
+  const facts: unknown[] = [startIdOf(record), retries, withoutBlocked(status)];
+  // A damaged run must still be stopped or deleted.
+  for (const read of reads) facts.push(await read(host, record).catch(ignoreDamagedOrUnreadable));
+  return shortHash(JSON.stringify(facts));
+}
+
+async function listForkIds({ records }: ClientHost, record: WorkflowRecord): Promise<readonly string[]> {
+  const forks = await records.quiet.forkLinks.list(record);
+  return forks.map(({ id }) => id);
+}
+
+async function isPaused({ records }: ClientHost, record: WorkflowRecord): Promise<boolean> {
+  const events = await records.quiet.inboxes.readControls({ name: record.name, id: record.id });
+  return hasOpenPause(events.map((event) => decodeEventFor(record, event)));
+}
+
+async function isCancelled({ records }: ClientHost, { name, id }: WorkflowRecord): Promise<boolean> {
+  const excerpt = await records.quiet.runs.readCancellationInGroup({ name, id });
+  return excerpt !== undefined && excerpt.cancelledMs > -Infinity;
+}
+
+async function countEntriesIfStuck(
+  { records }: ClientHost,
+  { name, id, status, run }: WorkflowRecord,
+): Promise<string> {
+  if (status !== 'stuck') return '';
+  const outline = await records.quiet.runs.readOutline({ name, id });
+  return `${run}/${outline?.journal.length}`;
+}
