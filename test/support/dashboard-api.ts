@@ -1,6 +1,14 @@
 // Calls a dashboard's API as a signed-in script.
+import type { DashboardPlugin } from '../../src/dashboard/dashboard-plugin.js';
+
 export interface DashboardAddress {
   readonly signInUrl: string | undefined;
+}
+
+/** The paths of the routes that a running dashboard plugin serves with this method. */
+export function listRoutes(plugin: DashboardAddress, method: 'GET' | 'POST'): string[] {
+  const { routeNames } = plugin as DashboardPlugin;
+  return routeNames.filter((name) => name.startsWith(method)).map((name) => name.slice(method.length + 1));
 }
 
 /** Sends a POST if there is a body. A download is returned as a string. */
