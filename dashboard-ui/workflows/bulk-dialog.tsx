@@ -91,6 +91,7 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
       .then(setPlan)
       .finally(() => setPlanning(false));
   };
+  const refusals = refusalsOf(firstPlan);
   const label = `${verb} ${plural(workflows.length, 'workflow')}`;
   return (
     <Dialog
@@ -106,14 +107,9 @@ export function BulkDialog({ firstPlan, onDone, onClose }: Props): VNode {
       {!hasCandidates(plan) && <p>{none}</p>}
       <Consequences plan={plan} />
       <Omissions plan={plan} />
-      {Boolean(firstPlan.refused?.length) && !request.hasBegun && (
+      {refusals.length > 0 && !request.hasBegun && (
         <>
-          <ChoiceFields
-            choice={choice}
-            onChange={setChoice}
-            refusals={(firstPlan.refused ?? []).map(({ reason }) => reason)}
-            from="optional"
-          />
+          <ChoiceFields choice={choice} onChange={setChoice} refusals={refusals} from="optional" />
           <div>
             <Action label="Preview this choice" disabled={!isPlanStale} run={planAgain} />
           </div>
@@ -143,4 +139,8 @@ function hasCandidates({
   immovable = [],
 }: BulkPlan): boolean {
   return [workflows, refused, leftOut, leftOutCancelled, immovable].some((list) => list.length > 0);
+}
+
+function refusalsOf({ refused = [] }: BulkPlan): string[] {
+  return refused.map(({ reason }) => reason);
 }

@@ -1,5 +1,6 @@
 // Finds out whether a stuck run can keep its order. Its history alone does not show a waiting parent or standing work.
 import { PulseworkError } from '../../core/base/errors.js';
+import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
 import type { WorkflowClient } from '../../workflow/client/workflow-client.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { stuckStepsOf, type StuckStep } from '../../workflow/records/stuck-commands.js';
@@ -30,7 +31,9 @@ async function isAccepted(client: Checker, { record }: WorkflowHistory, request:
     await client.checkRerun(record.name, record.id, request);
     return true;
   } catch (error) {
-    if (error instanceof PulseworkError && error.code === 'ILLEGAL_STATE') return false;
-    throw error;
+    const isRefusal = error instanceof PulseworkError && error.code === 'ILLEGAL_STATE';
+    // A damaged relative must not hide the other answers.
+    if (!isRefusal) ignoreOutOfReach(error);
+    return false;
   }
 }
