@@ -13,7 +13,7 @@ type Flow = Parameters<Code>[0];
 
 const parcel = define('parcel', async (flow, plan) => {
   if (plan === 'nest') return flow.child('parcel', 'wait', { id: 'inner' }).catch(() => null);
-  const cleanUp = () => flow.sleep('unpack', minutes(5), { onCancel: 'finish' });
+  const cleanUp = () => flow.scope('clean up', () => flow.sleep('unpack', minutes(5)), { onCancel: 'finish' });
   return plan === 'slow cleanup' ? withCleanup(flow.signal('go'), cleanUp) : flow.signal('go');
 });
 const decline = (flow: Flow) => flow.step('ship', () => poison('closed'));

@@ -6,6 +6,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { withOutage } from '../../support/workflow/fleet-tools.js';
 import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';
+import { running } from '../../stories/support/story.js';
 
 const order = defineWorkflow({ name: 'order', version: 1, input: z.null(), run: (flow) => flow.signal('paid') });
 const START = { id: 'a', input: null };
@@ -21,7 +22,7 @@ const CALLS: [string, (api: WorkflowClient) => Promise<unknown>, string][] = [
 ];
 
 async function duringOutage(plugins: Plugin[] = []) {
-  const fleet = await testFleet({ plugins, workflows: { definitions: [order] } }, { workers: 1 });
+  const fleet = await testFleet({ ...running(order), plugins }, { workers: 1 });
   const api = fleet.workflows;
   await api.start(order, START);
   const endOutage = fleet.isolateDatabase();

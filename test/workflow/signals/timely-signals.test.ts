@@ -4,6 +4,7 @@ import { testFleet, type TestFleet } from 'pulsework/testing';
 import { defineWorkflow, resolveOn, signalOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
+import { running } from '../../stories/support/story.js';
 
 const payments = topic('payments', { payload: z.string() });
 
@@ -37,7 +38,7 @@ const ROUTES: [string, (fleet: TestFleet) => Promise<unknown>][] = [
   ],
 ];
 
-const startFleet = () => testFleet({ workflows: { definitions: [order] } }, { workers: 1 });
+const startFleet = () => testFleet(running(order), { workers: 1 });
 const statusOf = async (fleet: TestFleet) => (await fleet.workflows.describe(order, 'a'))?.status;
 
 describe.each(ROUTES)('a signal through %s', (_, pay) => {
@@ -91,7 +92,7 @@ it('the end of the grace period does not wait for the broker', async () => {
     ...{ name: 'order', version: 1, input: z.null(), timeoutMs: minutes(30), graceMs: minutes(1) },
     run: (flow) => flow.signal('paid'),
   });
-  await using fleet = await testFleet({ workflows: { definitions: [bounded] } }, { workers: 1 });
+  await using fleet = await testFleet(running(bounded), { workers: 1 });
   await fleet.workflows.start(bounded, { id: 'a', input: null });
   fleet.isolateBroker();
 
@@ -111,7 +112,7 @@ async function duringBrokerOutage(run: (flow: ExtendedFlow) => Promise<unknown>,
     triggers,
     run,
   });
-  await using fleet = await testFleet({ workflows: { definitions: [workflow] } }, { workers: 1 });
+  await using fleet = await testFleet(running(workflow), { workers: 1 });
   await fleet.workflows.start(workflow, { id: 'a', input: null });
   await fleet.advanceBy(minutes(5));
   const end = fleet.isolateBroker();

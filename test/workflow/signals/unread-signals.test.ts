@@ -4,6 +4,7 @@ import { testFleet } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { running } from '../../stories/support/story.js';
 
 const EVENTS = 'pulsework-workflow-order';
 type Code = (flow: ExtendedFlow) => Promise<unknown>;
@@ -13,7 +14,7 @@ async function shipping(code: Code = async () => undefined, ship: () => void = (
   const fleet = await testFleet(
     ({ sleep }) => {
       const run: Code = async (flow) => (await code(flow), flow.step('ship', () => sleep(seconds(3)).then(ship)));
-      return { workflows: { definitions: [defineWorkflow({ name: 'order', version: 1, input: z.null(), run })] } };
+      return running(defineWorkflow({ name: 'order', version: 1, input: z.null(), run }));
     },
     { workers: 1 },
   );

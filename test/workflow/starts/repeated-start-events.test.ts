@@ -4,6 +4,7 @@ import { testFleet } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import { running } from '../../stories/support/story.js';
 
 it.each([
   ['the same message', 1],
@@ -14,7 +15,7 @@ it.each([
     ...{ name: 'order', version: 1, input: z.null() },
     run: (flow) => flow.step('charge', ({ idempotencyKey }) => void keys.push(idempotencyKey)),
   });
-  await using fleet = await testFleet({ workflows: { definitions: [order] } }, { workers: 1 });
+  await using fleet = await testFleet(running(order), { workers: 1 });
   const send = () =>
     fleet.publish(
       'pulsework-workflow-order',

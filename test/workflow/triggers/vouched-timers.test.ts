@@ -5,6 +5,7 @@ import { cancelOn, defineWorkflow, type WorkflowsOptions } from 'pulsework/workf
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { FreezingFleet } from '../../support/workflow/freezing-fleet.js';
+import { running } from '../../stories/support/story.js';
 
 const IDS = Array.from({ length: 12 }, (_, n) => `order-${n}`);
 const COOLING_OFF_MS = minutes(10);
@@ -137,7 +138,7 @@ it('timers are punctual beside a crashed worker if everything is acknowledged', 
 
 it('a crashed worker of a test fleet still counts after an idle hour', async () => {
   const { order, shippedMsById } = shop(() => fleet.clock.now());
-  await using fleet = await testFleet({ workflows: { definitions: [order] } }, { workers: 2 });
+  await using fleet = await testFleet(running(order), { workers: 2 });
   await fleet.publish('withdrawals', 'other', { key: 'other', deliverAfterMs: hours(9) });
   await fleet.advanceBy(hours(2));
   await fleet.workflows.start(order, { id: 'a', input: null });
