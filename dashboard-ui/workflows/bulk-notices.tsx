@@ -1,7 +1,7 @@
 // The warnings of a bulk dialog: first what the change will do, then what it leaves out.
 import type { VNode } from 'preact';
 import type { Obstacle } from '../../src/dashboard/routes/bulk-preview.js';
-import type { LeftOutWorkflow } from '../../src/operations/workflows/bulk-selection.js';
+import type { LeftOutWorkflow } from '../../src/operations/workflows/selected-workflow.js';
 import type { WorkflowKey } from '../../src/ports/workflow-store.js';
 import { describeKey } from '../../src/workflow/define/workflow-errors.js';
 import { plural } from '../frame/format.js';

@@ -1,5 +1,5 @@
 # events.py
-import functools, json, os, uuid
+import functools, json, os
 import pulsar
 
 NAMESPACE = os.environ.get("PULSEWORK_NAMESPACE", "public/default")
@@ -15,7 +15,7 @@ def send(topic, workflow_id, kind, **fields):
     producer(topic).send(json.dumps(event).encode(), partition_key=workflow_id)
 
 def start(order_id, order):
-    send(ORDER_EVENTS, order_id, "start", input=order, pulseworkCause=str(uuid.uuid4()))
+    send(ORDER_EVENTS, order_id, "start", input=order)
 
 def signal(order_id, name, payload, event_id):
     send(ORDER_EVENTS, order_id, "signal", name=name, payload=payload, eventId=event_id)

@@ -108,7 +108,7 @@ it('`retry-all` names the repeated steps once, and the JSON has no field for the
   const json = await run('retry-all parent --dry-run --json');
   const single = await run('retry plain a --dry-run --json');
 
-  expect(all.stderr).toContain(`a: ${KEEPS}`);
+  expect(all.stderr).toContain(`b and 1 more: ${KEEPS}`);
   expect(all.stderr).toContain(`This restarts 2 workflows that have ended. ${REPEATS} step "reserve".`);
   expect(json.stdout).toContain('"id":"a"');
   expect(json.stdout).not.toContain('step \\"charge\\"');

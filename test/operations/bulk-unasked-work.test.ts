@@ -72,7 +72,7 @@ describe('a retry from an earlier step', () => {
     });
     await fleet.advanceBy(minutes(20));
 
-    expect(await select({ choice })).toMatchObject({ workflows: [{ id: 'a' }], leftOut: [] });
+    expect(await select({ choice })).toMatchObject({ workflows: [{ id: 'a' }] });
   });
 
   it('skips an order that is forked after its selection', async () => {

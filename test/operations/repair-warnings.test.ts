@@ -9,6 +9,7 @@ import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.j
 import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
 import { outage, running, startFleet } from '../stories/support/story.js';
 import { define, withCleanup } from '../support/workflow/fleet-tools.js';
+import { publishingClient } from '../support/workflow/published-calls.js';
 
 const operationsOf = (fleet: TestFleet) => new WorkflowOperations(fleet.worker(1).runtime);
 const select = (fleet: TestFleet, name: string) => fleet.run(selectWorkflows(operationsOf(fleet), 'retry', { name }));
@@ -41,7 +42,7 @@ describe('the cancellation of a failed run', () => {
   it('counts if it arrives through the topic', async () => {
     const { fleet, selected } = await failOrders();
     const reconnect = fleet.isolateDatabase();
-    await fleet.workflows.cancel(order, 'a');
+    await publishingClient(fleet.broker).cancel('order', 'a');
     await outage(fleet, reconnect);
     await fleet.advanceBy(hours(1));
 

@@ -6,10 +6,10 @@ import { isPaused } from '../../operations/workflows/bulk-eligibility.js';
 import { mapInGroups } from '../../operations/workflows/bulk-groups.js';
 import {
   selectWorkflows,
-  type SelectedWorkflow,
   type SelectionFilter,
   type WorkflowSelection,
 } from '../../operations/workflows/bulk-selection.js';
+import type { SelectedWorkflow } from '../../operations/workflows/selected-workflow.js';
 import type { WorkflowOperations } from '../../operations/workflows/workflow-operations.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';

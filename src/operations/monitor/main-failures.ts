@@ -1,5 +1,5 @@
 // Picks the most common reason from the failures that the workers of a handler report.
-import { mostCommonReason, type CountedReason } from '../../runtime/status/common-reasons.js';
+import { mostCommonReason, type CountedReason } from '../../runtime/status/frequent-reasons.js';
 import type { HandlerReport } from '../../runtime/status/report-types.js';
 
 export function mainFailureOf(reports: readonly HandlerReport[]): string | undefined {

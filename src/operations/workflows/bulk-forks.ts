@@ -16,13 +16,8 @@ import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isStartOfFork } from '../../workflow/events/run-identity.js';
 import { performAction } from './actions.js';
 import { skipReasonOf, type BulkResult } from './bulk-actions.js';
-import {
-  MAX_SELECTED_WORKFLOWS,
-  searchAll,
-  type BulkFilter,
-  type SelectedWorkflow,
-  type SelectionScope,
-} from './bulk-selection.js';
+import { MAX_SELECTED_WORKFLOWS, searchAll, type BulkFilter, type SelectionScope } from './bulk-selection.js';
+import type { SelectedWorkflow } from './selected-workflow.js';
 import { isRoot, wasCancelled, wasStopped } from './bulk-retry-scope.js';
 import { redactWarning } from './bulk-texts.js';
 import { describeRerun } from './rerun-warnings.js';

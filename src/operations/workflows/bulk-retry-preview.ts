@@ -9,7 +9,7 @@ import { retriesInPlace } from '../../workflow/rerun/stuck-retry.js';
 import { skipReasonOf, type BulkResult } from './bulk-actions.js';
 import { mapInGroups } from './bulk-groups.js';
 import { retriesAlone } from './bulk-retry-scope.js';
-import type { LeftOutWorkflow, SelectedWorkflow } from './bulk-selection.js';
+import type { LeftOutWorkflow, SelectedWorkflow } from './selected-workflow.js';
 import { redactWarning } from './bulk-texts.js';
 import { findForks, forkEraOf, type ForkEra, type ForkSearch } from './fork-search.js';
 import { describeRerun } from './rerun-warnings.js';

@@ -3,7 +3,7 @@ import { redactText, type Redact } from '../../core/outcome/redaction.js';
 import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
 import type { WorkflowCount } from '../../ports/workflow-progress.js';
 import type { WorkflowFilter, WorkflowRecord } from '../../ports/workflow-store.js';
-import { mostCommonReason } from '../../runtime/status/common-reasons.js';
+import { mostCommonReason } from '../../runtime/status/frequent-reasons.js';
 
 /** A store counts only unfinished workflows, so failed ones are listed up to this number. */
 const MAX_COUNTED_WORKFLOWS = 20;

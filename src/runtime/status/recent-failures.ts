@@ -2,7 +2,7 @@
 import { hours, minutes } from '../../core/base/options.js';
 import { formatMessageId, sameMessageId, type MessageId } from '../../core/message/message-id.js';
 import type { MessageKey } from '../../core/message/message.js';
-import { mostCommonReason, type CountedReason } from './common-reasons.js';
+import { mostCommonReason, type CountedReason } from './frequent-reasons.js';
 import { formatKeyForDisplay, redactAndTruncate } from './display-text.js';
 import type { ObservedRunner } from './observed-runner.js';
 import type { HandlerReport, RecentFailure } from './report-types.js';

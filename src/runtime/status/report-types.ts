@@ -5,7 +5,7 @@ import type { EventType } from '../../core/handler/routing.js';
 import type { TriggerSignal } from '../../core/handler/trigger-traits.js';
 import type { CountedOutcome, OutcomeCounts } from '../hooks/outcome-counter.js';
 import type { FullBuffer } from '../schedule/full-buffer.js';
-import type { CountedReason } from './common-reasons.js';
+import type { CountedReason } from './frequent-reasons.js';
 
 export interface LatencySummary {
   readonly p50Ms: number;
