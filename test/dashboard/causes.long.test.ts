@@ -38,8 +38,11 @@ it('`status`, `workflows show` and `find` explain a stuck workflow, and `status 
         /BACKLOG +TREND[^]*settle: 1 stuck workflow\..*\[redacted].*\n +pulsework workflows list settle --status stuck/,
       ),
     });
-  const [{ problems }] = (await run('status --json')).json() as [{ problems: unknown }];
-  await expect.poll(async () => (await callApi<Overview>(board, 'overview')).body.attention, WAIT).toEqual(problems);
+  const [{ problems }] = (await run('status --json')).json() as [{ problems: Overview['attention'] }];
+  // The dashboard has buttons for the answers, so it leaves out their commands.
+  const questions = problems.map((each) => ({ ...each, cause: each.cause.split(' Try again: run "pulsework ')[0] }));
+  expect(questions).not.toEqual(problems);
+  await expect.poll(async () => (await callApi<Overview>(board, 'overview')).body.attention, WAIT).toEqual(questions);
   const store = storeWith(config.workflows.store, { openReadOnly: () => Promise.reject(new Error('no database')) });
   expect(
     await runCli(['status', '--strict'], { env, config: { ...config, workflows: { ...config.workflows, store } } }),
