@@ -73,6 +73,7 @@ const KEYWORD_FIELDS = [
   'state',
   'status',
   'type',
+  'unasked',
   'view',
   'waitsIn',
   'workerScope',
@@ -81,9 +82,10 @@ const UNMASKED_FIELDS: ReadonlySet<string> = new Set([...ID_FIELDS, ...NAME_FIEL
 
 /**
  * These keep all their contents. A payload and a command were masked in their decoded form, which a second pass would
- * garble. The text for an editor exists only if no rule matches it, and a policy has no data of a message.
+ * garble. The text for an editor exists only if no rule matches it, and a policy has no data of a message. The
+ * reason why a workflow is left out is a keyword.
  */
-const FINISHED_FIELDS: ReadonlySet<string> = new Set(['payload', 'nextCommands', 'editing', 'policy']);
+const FINISHED_FIELDS: ReadonlySet<string> = new Set(['payload', 'nextCommands', 'editing', 'policy', 'leftOut']);
 
 /** Returns a copy. Objects other than arrays and plain objects stay as they are. */
 export function maskTexts<T>(result: T, rule: Redact | undefined): T {

@@ -5,6 +5,7 @@ import { DeadLetters } from 'pulsework/operations';
 import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
+import type { BulkPreview } from '../../src/dashboard/routes/bulk-preview.js';
 import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
 import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
@@ -139,4 +140,40 @@ it("one handler's pattern does not keep another's from matching a whole secret",
     expect(page, path).toContain('[redacted]');
     expect(page, path).not.toContain('hunter2');
   }
+});
+
+async function startFailedRun(redact: RegExp, input: string) {
+  const job = defineWorkflow({
+    name: 'job',
+    version: 1,
+    input: z.string(),
+    async run(flow): Promise<void> {
+      await flow.step('charge', () => 'paid');
+      if (flow.id === 'A') await flow.step('ship', () => poison('closed'));
+    },
+  });
+  const { board, workflows } = await startWithDashboard({
+    workflows: { store: memoryWorkflowStore(), definitions: [job], redact: [redact] },
+    logger: recordedLog().logger,
+  });
+  const handle = await workflows.start(job, { id: 'A', input });
+  await expect.poll(() => handle.describe(), WAIT).toMatchObject({ status: 'failed' });
+  return { workflows, call: async <T>(path: string): Promise<T> => (await callApi<T>(board, path)).body };
+}
+
+it('a broad pattern does not mask why a bulk action leaves out a run', async () => {
+  const { workflows, call } = await startFailedRun(/\w+/g, 'secret');
+  await workflows.fork('job', 'A', { id: 'B' });
+  const selection = 'workflows/selection?action=retry&name=job&from=charge';
+
+  expect((await call<BulkPreview>(selection)).leftOut).toMatchObject([{ id: 'A', reason: 'fork' }]);
+  expect((await call<BulkPreview>(`${selection}&id=A`)).workflows).toMatchObject([{ id: 'A', unasked: 'fork' }]);
+});
+
+it('a value that only looks like a cut error is shown and exported unchanged', async () => {
+  const input = 'ribbon [cut] to size';
+  const { call } = await startFailedRun(/tok_\w+/g, input);
+
+  expect(await call('workflows/show?name=job&id=A')).toMatchObject({ input: { text: input, redacted: false } });
+  expect(await call('workflows/export?name=job&id=A&download=history')).toContain(input);
 });
