@@ -1,5 +1,6 @@
 // Every change route of the server refuses a request whose subject has changed, and ignores a repeat.
 import { randomUUID } from 'node:crypto';
+import { consoleLogger, hours } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import type { BulkPreview } from '../../src/dashboard/routes/bulk-preview.js';
@@ -8,7 +9,8 @@ import type { ScheduleView } from '../../src/dashboard/routes/schedules.js';
 import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
 import type { HandlerDetail } from '../../src/operations/monitor/types.js';
 import { callApi, listRoutes } from '../support/dashboard-api.js';
-import { WAIT } from './charging-service.js';
+import { define } from '../support/workflow/fleet-tools.js';
+import { WAIT, startWithDashboard } from './charging-service.js';
 import {
   expectStatus,
   openCheckoutShop,
@@ -305,6 +307,64 @@ it.for([{ failing: 'true' }, { 'attribute.region': 'eu' }])(
     });
   },
 );
+
+async function startJob(job: ReturnType<typeof define>) {
+  const { board, workflows } = await startWithDashboard({
+    workflows: { store: memoryWorkflowStore(), definitions: [job], scanIntervalMs: 100 },
+    logger: consoleLogger({ level: 'silent' }),
+  });
+  return { board, handle: await workflows.start(job, { id: 'A', input: null }) };
+}
+
+/** Blocks the run "A", reads its `path`, and then repairs the run. */
+async function readBeforeRepair(path: string) {
+  let isFixed = false;
+  const job = define('job', async (flow) => {
+    await flow.sleep('wait', isFixed ? 1 : flow.now() + hours(1));
+    await flow.signal('packed');
+  });
+  const { board, handle } = await startJob(job);
+  await expect.poll(() => handle.describe(), WAIT).toMatchObject({ status: 'blocked' });
+  const shown = (await callApi<BulkPreview & { state: string }>(board, path)).body;
+  isFixed = true;
+  await handle.resume();
+  await expect.poll(() => handle.describe(), WAIT).toMatchObject({ status: 'running', waits: [{ name: 'packed' }] });
+  return { board, shown };
+}
+
+it("a cancellation from a blocked run's page is refused after its repair", async () => {
+  const { board, shown } = await readBeforeRepair('workflows/show?name=job&id=A');
+
+  const reply = await callApi(board, 'workflows/cancel', { name: 'job', id: 'A', state: shown.state });
+
+  expect(reply).toMatchObject({ status: 409, body: { error: expect.stringMatching(CHANGED) } });
+});
+
+it('a bulk cancellation skips a blocked run that was repaired, even without its state, as in the CLI', async () => {
+  const { board, shown } = await readBeforeRepair('workflows/selection?action=cancel&status=blocked');
+  const workflows = shown.workflows.map(({ name, id, status }) => ({ name, id, status }));
+
+  expect((await callApi(board, 'workflows/cancel-all', { workflows })).body).toMatchObject({
+    completed: 0,
+    skipped: [{ id: 'A', reason: expect.stringContaining('is now running') }],
+  });
+});
+
+it('a stuck run can be terminated although another branch has read a signal since', async () => {
+  const job = define('job', async (flow) => {
+    const options = { redelivery: { maxDeliveries: 1 }, compensate: () => undefined };
+    const charge = flow.step('charge', () => Promise.reject(new Error('no answer')), options);
+    await Promise.all([charge, flow.signal('moved').then(() => flow.signal('arrived'))]);
+  });
+  const { board, handle } = await startJob(job);
+  await expect.poll(() => handle.describe(), WAIT).toMatchObject({ status: 'stuck' });
+  const { state } = (await callApi<{ state: string }>(board, 'workflows/show?name=job&id=A')).body;
+
+  await handle.signal('moved');
+  await expect.poll(() => handle.timeline(), WAIT).toContain('arrived');
+
+  expect(await callApi(board, 'workflows/terminate', { name: 'job', id: 'A', state })).toMatchObject({ status: 200 });
+});
 
 it('a purge leaves a letter that a second operator has redriven, and that has failed again', async () => {
   const shop = await openShop();
