@@ -240,8 +240,10 @@ it('the table has every change route of the server', async () => {
   expect(Object.keys(CHANGE_BY_PATH).toSorted()).toEqual(listRoutes(board, 'POST').toSorted());
 });
 
-describe.for(CHANGES)('$path', ({ path, open, interfere, refusal = CHANGED }) => {
-  it.runIf(interfere)('is refused after a second operator has changed its subject', async () => {
+const CHANGES_WITH_SUBJECT = CHANGES.filter(({ interfere }) => interfere !== undefined);
+
+describe.for(CHANGES_WITH_SUBJECT)('$path', ({ path, open, interfere, refusal = CHANGED }) => {
+  it('is refused after a second operator has changed its subject', async () => {
     const shop = await openShop();
     const request = await open(shop);
     await interfere!(shop, request);
@@ -251,7 +253,9 @@ describe.for(CHANGES)('$path', ({ path, open, interfere, refusal = CHANGED }) =>
     expect(JSON.stringify(body)).toMatch(refusal);
     expect({ status, body }).toMatchObject(path.endsWith('-all') ? { body: { completed: 0 } } : { status: 409 });
   });
+});
 
+describe.for(CHANGES)('$path', ({ path, open }) => {
   it('makes one change if it is sent twice', async () => {
     const shop = await openShop();
     const request = { ...(await open(shop)), requestId: randomUUID().slice(0, 8) };
