@@ -183,7 +183,8 @@ export function moduleWithClient(client: ScriptedClient): OfficialModule {
   Client.setLogHandler = (): void => undefined;
   return {
     Client: Client as unknown as OfficialModule['Client'],
-    MessageId: ScriptedId,
+    // The transport sets one log handler for each such class, and test files share their modules.
+    MessageId: class extends ScriptedId {},
     AuthenticationToken: Object,
     AuthenticationTls: Object,
     AuthenticationBasic: Object,
