@@ -6,7 +6,7 @@ import { startIdOf } from '../events/run-identity.js';
 import { hasOpenPause } from '../pauses/pauses.js';
 import { isBlockedForCrashes } from '../records/crash-counts.js';
 import { decodeEventFor } from '../records/inbox-item.js';
-import { stuckStepsOf } from '../records/stuck-commands.js';
+import { stuckCommandNumbersOf } from '../records/stuck-commands.js';
 import { shortHash } from '../values/run-values.js';
 import type { ClientHost } from './client-host.js';
 
@@ -49,7 +49,7 @@ async function summarizeStuckSteps({ records }: ClientHost, record: WorkflowReco
   if (record.status !== 'stuck') return '';
   const outline = await records.quiet.runs.readOutline({ name: record.name, id: record.id });
   if (outline === undefined) return '';
-  const positions = new Set(stuckStepsOf(outline).map(({ at }) => at));
+  const positions = stuckCommandNumbersOf(outline.journal);
   const entries = outline.journal.filter(
     (entry) => entry.kind === 'resumed' || ('at' in entry && positions.has(entry.at)),
   );

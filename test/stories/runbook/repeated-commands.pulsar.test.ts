@@ -87,7 +87,8 @@ test('`resume-all` refunds each order once, and restarts none', async ({ pulsar,
   });
   const repeat = await run('resume-all order --yes');
 
-  expect([late.code, late.stderr.match(/has already ended/g)?.length]).toEqual([1, ids.length]);
+  const refusal = late.stderr.split('\n').find((line) => line.includes('has already ended')) ?? '';
+  expect([late.code, ids.filter((id) => refusal.includes(id))]).toEqual([1, ids]);
   expect(repeat).toMatchObject({ code: 0, stderr: expect.stringContaining('No workflows to resume.') });
   for (const id of ids) expect(ledger.of(id), id).toEqual(REFUNDED);
   expect(ledger.of('plain-paused')).toEqual(['reserve', 'charge']);

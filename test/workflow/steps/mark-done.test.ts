@@ -249,3 +249,10 @@ describe('during the call', () => {
     expect(ledger.of('plain')).toEqual(['reserve', 'charge', 'release']);
   });
 });
+
+it('the state of a run with a stuck remote compensation can be read without decoding its errors', async () => {
+  const { fleet, order } = await withStuckOrder('remote');
+  const record = (await fleet.workflows.describe(order, 'remote'))!;
+
+  expect([record.status, await fleet.workflows.stateOf(record)]).toEqual(['stuck', expect.any(String)]);
+});
