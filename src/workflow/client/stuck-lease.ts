@@ -1,5 +1,6 @@
 // Lets a client change a stuck run. The lease keeps workers and other operators out until the change is stored.
 import { seconds } from '../../core/base/options.js';
+import { sleep } from '../../core/base/waits.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
@@ -8,6 +9,9 @@ import type { ClientHost } from './client-host.js';
 
 /** If the caller crashes, a worker takes the run over after this time. */
 const LEASE_MS = seconds(10);
+/** A worker holds a stuck run for a moment whenever an event arrives, which must not refuse an answer. */
+const MAX_LEASE_WAIT_MS = seconds(2);
+const LEASE_RETRY_MS = 50;
 
 export function runChangedError(key: WorkflowKey): Error {
   return wrongStateError(key, 'has been retried or replaced since; review it and try again');
@@ -36,8 +40,7 @@ export async function leaseStuckRun<T>(
   check: (run: AcquiredWorkflow) => T,
 ): Promise<{ readonly leased: AcquiredWorkflow; readonly checked: T }> {
   const key = { name, id };
-  const lease = { owner: `client-${host.newSeed()}`, nowMs: host.clock.now(), leaseMs: LEASE_MS };
-  const leased = await host.records.quiet.leases.acquire(key, lease);
+  const leased = await acquireSoon(host, key);
   if (leased === undefined) throw wrongStateError(key, 'is being changed by another process; review it and try again');
   try {
     if (leased.record.seed !== seed) throw runChangedError(key);
@@ -47,6 +50,24 @@ export async function leaseStuckRun<T>(
     const { status, waits, error: reason } = leased.record;
     await writeAndRelease(host, leased, [], { status, waits, error: reason });
     throw error;
+  }
+}
+
+/** @returns undefined if another process keeps the lease */
+async function acquireSoon(host: ClientHost, key: WorkflowKey): Promise<AcquiredWorkflow | undefined> {
+  const { clock, records } = host;
+  const owner = `client-${host.newSeed()}`;
+  const untilMs = clock.elapsedMs() + MAX_LEASE_WAIT_MS;
+  for (;;) {
+    const leased = await records.quiet.leases.acquire(key, { owner, nowMs: clock.now(), leaseMs: LEASE_MS });
+    const triedMs = clock.elapsedMs();
+    if (leased !== undefined || triedMs >= untilMs) return leased;
+    // Otherwise somebody else has answered.
+    if ((await records.quiet.runs.getOutline(key))?.status !== 'stuck') return undefined;
+    const pausing = sleep(clock, LEASE_RETRY_MS);
+    // A test that awaits the call cannot advance its clock.
+    await (clock.waitUnlessStopped?.(pausing) ?? pausing);
+    if (clock.elapsedMs() === triedMs) return undefined;
   }
 }
 

@@ -256,3 +256,13 @@ it('the state of a run with a stuck remote compensation can be read without deco
 
   expect([record.status, await fleet.workflows.stateOf(record)]).toEqual(['stuck', expect.any(String)]);
 });
+
+it.each(['resume', 'markDone'])('%s waits for a worker that holds the stuck run for a moment', async (call) => {
+  const store = memoryWorkflowStore();
+  const { fleet, order, markDone, statusSoon } = await withStuckOrder('plain', store);
+  await store.acquire({ name: 'order', id: 'plain' }, { owner: 'worker', nowMs: fleet.clock.now(), leaseMs: 300 });
+
+  await (call === 'resume' ? fleet.workflows.resume(order, 'plain') : markDone('charge'));
+
+  expect(await statusSoon()).toBe('failed');
+});
