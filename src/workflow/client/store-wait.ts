@@ -3,12 +3,12 @@
 import { PulseworkError, isClosedError, toError } from '../../core/base/errors.js';
 import { exponentialDelayMs } from '../../core/base/exponential-delay.js';
 import { seconds } from '../../core/base/options.js';
-import { sleep } from '../../core/base/waits.js';
 import type { Clock } from '../../ports/clock.js';
 import { tagErrorAsOutage } from '../../runtime/base/publish-failure.js';
 import type { Publishers } from '../../runtime/publish/publishers.js';
 import { isStoreUnavailable } from '../intake/store-failures.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
+import { sleepUnlessStopped } from './caller-sleep.js';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = seconds(1);
@@ -103,12 +103,7 @@ export class StoreWait {
   async #pause(outage: Outage, failures: number): Promise<void> {
     const { clock } = this.#deps;
     const delayMs = Math.min(this.#timeLeftMs(outage), exponentialDelayMs(failures, FIRST_RETRY_MS, MAX_RETRY_MS));
-    if (delayMs <= 0) throw outage.error;
-    let isOver = false as boolean;
-    const pausing = sleep(clock, delayMs).then(() => void (isOver = true));
-    // A test that awaits the call cannot advance its clock, or end the outage.
-    await (clock.waitUnlessStopped?.(pausing) ?? pausing);
-    if (!isOver) throw outage.error;
+    if (delayMs <= 0 || !(await sleepUnlessStopped(clock, delayMs))) throw outage.error;
   }
 
   #timeLeftMs({ startMs }: Outage): number {

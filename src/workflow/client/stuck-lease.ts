@@ -1,10 +1,10 @@
 // Lets a client change a stuck run. The lease keeps workers and other operators out until the change is stored.
 import { seconds } from '../../core/base/options.js';
-import { sleep } from '../../core/base/waits.js';
 import type { JournalEntry } from '../../core/records/workflow-journal.js';
 import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
 import { decodeEvent } from '../records/inbox-item.js';
+import { sleepUnlessStopped } from './caller-sleep.js';
 import type { ClientHost } from './client-host.js';
 
 /** If the caller crashes, a worker takes the run over after this time. */
@@ -60,14 +60,10 @@ async function acquireSoon(host: ClientHost, key: WorkflowKey): Promise<Acquired
   const untilMs = clock.elapsedMs() + MAX_LEASE_WAIT_MS;
   for (;;) {
     const leased = await records.quiet.leases.acquire(key, { owner, nowMs: clock.now(), leaseMs: LEASE_MS });
-    const triedMs = clock.elapsedMs();
-    if (leased !== undefined || triedMs >= untilMs) return leased;
-    // Otherwise somebody else has answered.
+    if (leased !== undefined || clock.elapsedMs() >= untilMs) return leased;
+    // Any other status means that somebody else has answered.
     if ((await records.quiet.runs.getOutline(key))?.status !== 'stuck') return undefined;
-    const pausing = sleep(clock, LEASE_RETRY_MS);
-    // A test that awaits the call cannot advance its clock.
-    await (clock.waitUnlessStopped?.(pausing) ?? pausing);
-    if (clock.elapsedMs() === triedMs) return undefined;
+    if (!(await sleepUnlessStopped(clock, LEASE_RETRY_MS))) return undefined;
   }
 }
 
