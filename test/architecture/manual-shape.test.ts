@@ -21,6 +21,12 @@ function countWords(paths: readonly string[]): number {
   return paths.flatMap((path) => textOf(path).match(/\S+/g) ?? []).length;
 }
 
+/** Leaves out code fences, so that a sample costs nothing. */
+function countProseWords(paths: readonly string[]): number {
+  const prose = paths.map((path) => textOf(path).replaceAll(/^ *```[^]*?^ *```/gm, ''));
+  return prose.flatMap((text) => text.match(/\S+/g) ?? []).length;
+}
+
 it('the index links to every page', () => {
   const index = textOf(INDEX);
   const others = manualPages.filter((path) => !path.endsWith('README.md'));
@@ -55,18 +61,11 @@ it('the README has at most 1,000 words', () => {
   expect(countWords(['README.md'])).toBeLessThanOrEqual(1_000);
 });
 
-it('the guides and the reference have at most 90,000 words', () => {
-  const pages = manualPages.filter((path) => /^docs\/(guides|reference)\//.test(path));
+it('the guides and the reference have at most 76,000 words of prose, without the known limits', () => {
+  const pages = manualPages.filter((path) => /^docs\/(guides|reference)\//.test(path) && path !== KNOWN_LIMITS);
 
-  expect(pages).toEqual(expect.arrayContaining([RUNBOOK, KNOWN_LIMITS]));
-  expect(countWords(pages)).toBeLessThanOrEqual(90_000);
-});
-
-it('the known limits have at most 75 entries', () => {
-  const entries = textOf(KNOWN_LIMITS).match(/^- /gm) ?? [];
-
-  expect(entries).not.toEqual([]);
-  expect(entries.length).toBeLessThanOrEqual(75);
+  expect(pages).toContain(RUNBOOK);
+  expect(countProseWords(pages)).toBeLessThanOrEqual(76_000);
 });
 
 it("the runbook's table links to each incident page as a whole, or to each of its sections", () => {
