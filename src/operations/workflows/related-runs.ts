@@ -7,6 +7,7 @@ import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../workflow/records/fork-links.js';
 import { isHistoryTooLarge } from '../../workflow/records/history-limits.js';
 import { isChildOf } from '../../workflow/records/left-children.js';
+import { describeWait, isQueuedStep } from '../../workflow/replay/command.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/replay/turns.js';
 import { buildWorkflowSpans, type Span } from './spans.js';
 import type { WorkflowOperations } from './workflow-operations.js';
@@ -42,14 +43,20 @@ export async function findRelatedRuns(
 ): Promise<RelatedRuns> {
   const { children, awaited } = await readChildren(operations, record, spans);
   const forks = (await operations.clientFor(record.name).forksOf(record)).filter(({ status }) => status !== 'gone');
-  const [wait] = record.waits;
-  const isQueued = record.status === 'running' && wait?.limiter !== undefined;
   return {
     children: children.length > 0 ? children : undefined,
     ...(await findStuckDescendants(operations, hasEnded(record.status) ? [] : awaited)),
     forks: forks.length > 0 ? forks : undefined,
-    queue: isQueued ? { limit: wait.name, ahead: await operations.countAhead(record) } : undefined,
+    queue: record.status === 'running' ? await findPlaceInQueue(operations, record) : undefined,
   };
+}
+
+/** The place of the run itself, or of its first queued step. */
+async function findPlaceInQueue(operations: WorkflowOperations, record: WorkflowRecord): Promise<RelatedRuns['queue']> {
+  const [first] = record.waits;
+  if (first?.limiter !== undefined) return { limit: first.name, ahead: await operations.countAhead(record) };
+  const step = record.waits.find(isQueuedStep);
+  return step && { limit: describeWait(step), ahead: await operations.countStepsAhead(record.name, step.permit) };
 }
 
 /** Reads the status of the first children, and of those for which the run still waits. */

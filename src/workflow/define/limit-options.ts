@@ -23,10 +23,10 @@ export interface WorkflowLimits<Input = unknown> extends WorkflowLimit {
 
 export function checkLimits(limits: unknown, check: OptionChecker): void {
   if (limits === undefined || !check.object('limits', limits, '{ concurrency, rate, perKey }')) return;
-  checkLimit(limits, 'limits.', 'perKey', check);
+  checkLimit(limits, 'limits.', ['perKey'], check);
   const { perKey } = limits;
   if (perKey === undefined || !check.object('limits.perKey', perKey, '{ key, concurrency, rate }')) return;
-  checkLimit(perKey, 'limits.perKey.', 'key', check);
+  checkLimit(perKey, 'limits.perKey.', ['key'], check);
   check.required(perKey, { key: 'a function from the input to a string' }, 'limits.perKey.');
   check.function('limits.perKey.key', perKey['key']);
   if (!isLimited(perKey)) check.problem('"limits.perKey" needs "concurrency" or "rate"');
@@ -36,8 +36,13 @@ export function isLimited({ concurrency, rate }: WorkflowLimit): boolean {
   return concurrency !== undefined || rate !== undefined;
 }
 
-function checkLimit(limit: Record<string, unknown>, prefix: string, extraOption: string, check: OptionChecker): void {
-  check.unknownOptions(limit, ['concurrency', 'rate', extraOption], prefix);
+export function checkLimit(
+  limit: Record<string, unknown>,
+  prefix: string,
+  extraOptions: readonly string[],
+  check: OptionChecker,
+): void {
+  check.unknownOptions(limit, ['concurrency', 'rate', ...extraOptions], prefix);
   checkLimitValue(`${prefix}concurrency`, limit['concurrency'], check);
   const { rate } = limit;
   if (rate === undefined || !check.object(`${prefix}rate`, rate, '{ limit, perMs }')) return;

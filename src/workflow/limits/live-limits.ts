@@ -16,14 +16,20 @@ export function limitTraitsOf({ options: { version, limits } }: RunnableWorkflow
 
 /** Tightens a limit to those that live workers declare for the same version. */
 export function strictestLimit(limit: DeclaredLimit, scope: LimitScope, live: readonly LiveTrait[]): DeclaredLimit {
-  let { concurrency, rate } = limit;
-  for (const trait of live) {
-    if (trait.kind !== 'limits' || trait.version !== limit.version) continue;
-    const other = trait[scope];
-    if ((other.concurrency ?? Infinity) < (concurrency ?? Infinity)) concurrency = other.concurrency;
-    if (isSlower(other.rate, rate)) rate = other.rate;
-  }
+  const others = live.flatMap((trait) =>
+    trait.kind === 'limits' && trait.version === limit.version ? trait[scope] : [],
+  );
+  const { concurrency, rate } = others.reduce(stricterOf, limit);
   return { version: limit.version, concurrency, rate };
+}
+
+/** Takes the lower concurrency and the slower rate. */
+export function stricterOf(one: WorkflowLimit, other: WorkflowLimit): WorkflowLimit {
+  const isLower = (other.concurrency ?? Infinity) < (one.concurrency ?? Infinity);
+  return {
+    concurrency: isLower ? other.concurrency : one.concurrency,
+    rate: isSlower(other.rate, one.rate) ? other.rate : one.rate,
+  };
 }
 
 /** Whether only another worker can compute a run's key, and that worker is taking work. */
@@ -45,6 +51,6 @@ export function isSlower(one: WorkflowLimit['rate'], other: WorkflowLimit['rate'
 }
 
 /** Gives the fields a fixed order. */
-function numbersOf({ concurrency, rate }: WorkflowLimit = {}): WorkflowLimit {
+export function numbersOf({ concurrency, rate }: WorkflowLimit = {}): WorkflowLimit {
   return { concurrency, rate: rate && { limit: rate.limit, perMs: rate.perMs } };
 }

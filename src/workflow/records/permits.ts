@@ -12,6 +12,7 @@ import type {
 } from '../../ports/workflow-store.js';
 import { decodeEvent, itemsOfKind, type PermitGrant } from './inbox-item.js';
 import type { AppendAnswer } from './inboxes.js';
+import { createStepOfferEvent, type StepOffer } from './step-offers.js';
 import type { StoreCalls } from './store-calls.js';
 import { createRecordWrite } from './stored-records.js';
 
@@ -33,6 +34,12 @@ export class Permits {
     const event = createPermitGrantEvent(grant, ticket, round);
     return this.#calls.write('granting a workflow permit', ({ store, now }) =>
       store.append(key, event, { nowMs: now(), keepMs: 0 }),
+    );
+  }
+
+  offer(key: WorkflowKey, offer: StepOffer): Promise<AppendAnswer> {
+    return this.#calls.write('granting a workflow permit', ({ store, now }) =>
+      store.append(key, createStepOfferEvent(offer), { nowMs: now(), keepMs: 0 }),
     );
   }
 

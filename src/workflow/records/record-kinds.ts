@@ -95,6 +95,13 @@ export const RECORD_KINDS = {
   tombstone: { prefix: 'pulsework/deleted/', form: 'value', cleanup: 'expiry' },
   /** A client's query. It has the version of its workflow, so only a worker with that code leases it. */
   query: { prefix: 'pulsework/query/', form: 'request', controller: 'worker/query-task.ts', cleanup: 'after-use' },
+  /** The permits and queues of a step limit, or of a share of its keys. The workers of all types run it. */
+  stepLimiter: {
+    prefix: 'pulsework/step-limiter',
+    form: 'controller',
+    controller: 'limits/limiter.ts',
+    cleanup: 'when-idle',
+  },
   /** An immutable part of a limiter's waiters or holders. An attribute names the workflow type. */
   limiterPage: { prefix: 'pulsework/limiter-page', form: 'value', cleanup: 'after-use' },
   /** The pause of a workflow type, by type name. */
@@ -106,6 +113,9 @@ export const RECORD_KINDS = {
   /** A write that shows whether the store is up. */
   probe: { prefix: 'pulsework/probe', form: 'buffered-signal', cleanup: 'expiry' },
 } as const satisfies Readonly<Record<string, RecordKindRow>>;
+
+/** Services with different codecs share these records and their pages, so they are never encoded. */
+export const STEP_LIMITER_NAME: string = RECORD_KINDS.stepLimiter.prefix;
 
 export type RecordKind = keyof typeof RECORD_KINDS;
 type KindWith<Row> = { [Kind in RecordKind]: (typeof RECORD_KINDS)[Kind] extends Row ? Kind : never }[RecordKind];
@@ -168,7 +178,7 @@ export function recordFiltersOf(workflow: string): readonly RecordFilter[] {
 /** The internal records that are purged with these types. Older releases do not mark the type of a limiter page. */
 export function purgeableRecordNamesOf(workflows: readonly string[]): readonly string[] {
   const names = workflows.flatMap(recordNamesOf).filter((name) => !workflows.includes(name));
-  return [...names, RECORD_KINDS.limiterPage.prefix];
+  return [...names, STEP_LIMITER_NAME, RECORD_KINDS.limiterPage.prefix];
 }
 
 /** The records that a worker leases. @param withTriggers those of its `workflows` that have a `triggers` record */
@@ -177,6 +187,7 @@ export function leasedVersionsOf(
   withTriggers: readonly WorkflowVersion[],
 ): readonly WorkflowVersion[] {
   const controllers = [...new Set(workflows.map(({ name }) => name))].flatMap(selfDeletingControllerNamesOf);
+  if (workflows.length > 0) controllers.push(STEP_LIMITER_NAME);
   return [
     ...workflows,
     ...controllers.map((name) => ({ name, version: RECORD_FORMAT_VERSION })),

@@ -3,7 +3,7 @@ import type { JournalEntry } from '../../../core/records/workflow-journal.js';
 import type { InboxItem } from '../../records/inbox-item.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
-const INPUT_KINDS: readonly InboxItem['kind'][] = ['signal', 'update', 'child-ended', 'step-done'];
+const INPUT_KINDS: readonly InboxItem['kind'][] = ['signal', 'update', 'child-ended', 'step-done', 'step-offer'];
 
 /** Needs no replay, so it also counts a signal that the code does not await yet. */
 export function dueSinceMs(

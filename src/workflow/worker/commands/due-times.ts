@@ -1,12 +1,11 @@
 // Computes when the open commands of a run need attention, and describes them as the waits of its record.
 import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { hours, minutes } from '../../../core/base/options.js';
-import type { WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { AwaitedPermit, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import { waitFlagsOf, type Command } from '../../replay/command.js';
 import { isChild, type ChildCommand } from '../../replay/commands/child.js';
 import { isStep, type StepCommand } from '../../replay/commands/step.js';
 import type { Execution } from '../../replay/execution.js';
-import { MAX_REPORTED_WAITS } from '../../replay/turns.js';
 import { nextAttemptAtMs } from './remote-steps.js';
 import { nextDeadlineMs } from './workflow-timeout.js';
 
@@ -53,12 +52,14 @@ export function stepInCrashBackoff(execution: Execution, nowMs: number): StepCom
   return waiting.toSorted((one, other) => other.nextMs - one.nextMs)[0];
 }
 
-/** Describes the first open commands. @param runs whether a step is running locally, so that its timeout applies */
+/** @param runs whether a step is running locally, so that its timeout applies */
 export function describeWaits(
   open: readonly Command[],
   runs: (command: StepCommand) => boolean,
+  permitOf: (command: Command) => AwaitedPermit | undefined = () => undefined,
 ): readonly WorkflowWait[] {
-  return open.slice(0, MAX_REPORTED_WAITS).map((command) => {
+  return open.map((command) => {
+    const permit = permitOf(command);
     const { kind, name, awaits } = command;
     const untilMs = isStep(command) && !command.isSent ? attemptDeadlineMs(command, runs(command)) : command.dueMs;
     return {
@@ -68,6 +69,7 @@ export function describeWaits(
       ...(isStep(command) && isAwaitedForCompensation(command) && { isAwaitedForCompensation: true }),
       ...(isChild(command) && command.isStopped && { isStoppedChild: true }),
       ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }),
+      ...(permit !== undefined && { permit }),
     };
   });
 }
