@@ -109,6 +109,17 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
         define(host, 'main', (flow) => flow.step('work', host.work), { limits: { concurrency: 10_000 } }),
       ]),
   },
+  'step-limit': {
+    ...INDEPENDENT,
+    startWorker: (host) => {
+      const limit = host.api.stepLimit('provider', { concurrency: 10_000 });
+      return startWorkflows(host, [
+        define(host, 'main', async (flow) => {
+          for (const name of ['a', 'b', 'c']) await flow.step(name, host.work, { limit });
+        }),
+      ]);
+    },
+  },
   pooler: {
     unit: 'workflow',
     callers: perWorker(1),

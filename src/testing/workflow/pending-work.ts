@@ -4,6 +4,7 @@ import { isCommandEntry } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { isTimeoutExtensionEvent } from '../../workflow/records/timeout-extension.js';
+import { isQueuedStep } from '../../workflow/replay/command.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/replay/turns.js';
 import { workflowDeadlineMs } from '../../workflow/worker/commands/workflow-timeout.js';
 
@@ -51,6 +52,7 @@ export async function waitsOnlyForInput(
 
 /** Whether a workflow wakes only to repeat a request. The test broker loses nothing, so that would not help. */
 export function onlyRepeatsRequests({ waits }: WorkflowRecord): boolean {
+  if (waits.some(isQueuedStep)) return false;
   // A full list may omit a timer.
   return (
     waits.length < MAX_REPORTED_WAITS && waits.some(({ command }) => ['step', 'compensate', 'child'].includes(command))

@@ -39,7 +39,7 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
   }
 
   get nextCheckMs(): number {
-    return this.#ledger.state.auditedMs + PERMIT_AUDIT_INTERVAL_MS;
+    return this.#ledger.listHolders().length === 0 ? Infinity : this.#ledger.state.auditedMs + PERMIT_AUDIT_INTERVAL_MS;
   }
 
   applyCommands(commands: readonly StepLimiterCommand[]): void {

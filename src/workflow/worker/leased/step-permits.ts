@@ -2,13 +2,20 @@
 //
 // A permit that the stored waits list as queued must stay with its limiter, or the next activation would wait forever or
 // use a returned offer. Such a permit is therefore dropped first, and returned after the write.
+import { days, minutes } from '../../../core/base/options.js';
 import type { AwaitedPermit, WorkflowWait } from '../../../core/records/workflow-journal.js';
 import type { Timer } from '../../../ports/clock.js';
 import type { WorkflowChange, WorkflowWrite } from '../../../ports/workflow-store.js';
 import type { WorkflowLimit } from '../../define/limit-options.js';
 import type { StepLimit } from '../../define/step-limit.js';
 import { numbersOf } from '../../limits/live-limits.js';
-import { PERMIT_LIFETIME_MS, addressOf, stepLimiterKey, type StepLimitAddress } from '../../limits/step-protocol.js';
+import {
+  PERMIT_LIFETIME_MS,
+  addressOf,
+  requestedMsOf,
+  stepLimiterKey,
+  type StepLimitAddress,
+} from '../../limits/step-protocol.js';
 import { STEP_LIMITER_NAME } from '../../records/record-kinds.js';
 import type { StepCommand } from '../../replay/commands/step.js';
 import type { Inbox } from '../inbox/inbox.js';
@@ -19,6 +26,8 @@ import { StepLimiterClient, type PermitReport, type StepLimiterClientDependencie
 
 /** Each write lists the run's queued steps, so its further steps of that key join the queue as these leave it. */
 const MAX_QUEUED_PER_KEY = 100;
+const MIN_CHECK_DELAY_MS = minutes(10);
+const MAX_CHECK_DELAY_MS = days(1);
 
 type PermitState =
   | { readonly kind: 'queued' }
@@ -75,6 +84,14 @@ export class StepPermits {
     return permit === undefined
       ? this.#countQueued(addressOf(limit)) >= MAX_QUEUED_PER_KEY
       : permit.state.kind === 'queued';
+  }
+
+  /** When a run that only waits is activated without an offer. After a rollback, no worker would send one. */
+  get nextCheckMs(): number | undefined {
+    const queued = this.#permitByCommand.values().find(isInQueue);
+    if (queued === undefined) return undefined;
+    const waitedMs = this.#nowMs - requestedMsOf(queued.id);
+    return this.#nowMs + Math.min(Math.max(waitedMs, MIN_CHECK_DELAY_MS), MAX_CHECK_DELAY_MS);
   }
 
   hasOffer({ at }: StepCommand): boolean {
