@@ -14,6 +14,7 @@ import { PauseAction } from './pause-actions.js';
 import { ResumeAction } from './resume-action.js';
 import { RetryAction } from './retry-dialog.js';
 import { PauseDelay } from './run-state.js';
+import { WakeAction } from './wake-action.js';
 
 interface Props {
   readonly workflow: WorkflowView;
@@ -101,6 +102,7 @@ function RunningActions({ workflow }: Props): VNode {
           <textarea name="payload" rows={5} spellcheck={false} />
         </Field>
       </Action>
+      <WakeAction workflow={workflow} />
       <PauseAction workflow={workflow} />
       <StopActions workflow={workflow} />
     </>

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { BulkPreview } from '../../src/dashboard/routes/bulk-preview.js';
 import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
 import type { ScheduleView } from '../../src/dashboard/routes/schedules.js';
+import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
 import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
 import type { HandlerDetail } from '../../src/operations/monitor/types.js';
 import { callApi, listRoutes } from '../support/dashboard-api.js';
@@ -187,6 +188,15 @@ const CHANGE_BY_PATH: Readonly<Record<string, Change>> = {
   'workflows/unpause': onRun(PAUSED),
   'workflows/resume': onRun(HELD),
   'workflows/retry-now': onRun(RUNNING),
+  'workflows/wake': {
+    async open({ workflows, call }) {
+      await workflows.start('checkout', { id: 'A', input: null, startAt: new Date(Date.now() + hours(1)) });
+      const { state, sleeps } = await call<WorkflowView>('workflows/show?name=checkout&id=A');
+      return { ...KEY, state, start: true, dueMs: sleeps[0]?.dueMs };
+    },
+    interfere: ({ workflows }) =>
+      workflows.wake('checkout', 'A', { start: true }, { until: new Date(Date.now() + hours(2)) }),
+  },
   'workflows/terminate': onRun(HELD),
   'workflows/delete': onRun(CANCELLED),
   'workflows/resume-all': onMatches(HELD, 'selection?action=resume'),

@@ -1,6 +1,6 @@
 // The responses of the workflow routes. Ids stay whole, because links need them. Other text is redacted and bounded.
 import type { Redact } from '../../core/outcome/redaction.js';
-import type { JournalError } from '../../core/records/workflow-journal.js';
+import type { JournalError, WorkflowWait } from '../../core/records/workflow-journal.js';
 import { renderStart } from '../../operations/render-value.js';
 import { canRetry } from '../../operations/workflows/actions.js';
 import { describeErrorOrWait } from '../../operations/workflows/descriptions.js';
@@ -83,6 +83,15 @@ export interface WorkflowView
   readonly attributes: readonly { readonly name: string; readonly value: string; readonly isSearchable: boolean }[];
   /** Suggestions for a signal's name, the awaited ones first. */
   readonly signals: readonly string[];
+  readonly sleeps: readonly SleepView[];
+}
+
+/** A sleep or a delayed start that an operator can wake. */
+export interface SleepView {
+  /** Absent for a delayed start. */
+  readonly name: string | undefined;
+  /** A wake sends it back, because a later sleep may have the same name. */
+  readonly dueMs: number;
 }
 
 export interface RelatedView extends RelatedRuns {
@@ -147,7 +156,16 @@ export async function workflowView(
     parent,
     attributes: redactAttributes(record, redact),
     signals: [...new Set([...awaited, ...(declaredSignals ?? [])])],
+    sleeps: waits.flatMap((wait) => sleepView(wait, redact) ?? []),
   };
+}
+
+/** A name that is redacted or truncated could not be sent back. */
+function sleepView(wait: WorkflowWait, redact: Redact | undefined): SleepView | undefined {
+  const { command, name, untilMs: dueMs, isStartDelay } = wait;
+  if (command !== 'sleep' || dueMs === undefined) return undefined;
+  if (isStartDelay === true) return { name: undefined, dueMs };
+  return previewText(name, redact) === name ? { name, dueMs } : undefined;
 }
 
 export function relatedView({ children, queue, ...others }: RelatedRuns, redact: Redact | undefined): RelatedView {

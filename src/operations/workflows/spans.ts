@@ -8,12 +8,15 @@ import {
   type JournalError,
   type JournalNote,
   type StepHeartbeat,
+  type MovedDeadline,
   type StreamWriter,
+  type Wake,
 } from '../../core/records/workflow-journal.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { MAX_REPORTED_WAITS } from '../../workflow/replay/turns.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { isDelayedRun } from '../../workflow/records/start-options.js';
+import { describeWake } from '../../workflow/records/wakes.js';
 
 /** `kept` is a result from an earlier run. `abandoned` is a command that the workflow stopped waiting for. */
 export type SpanState =
@@ -60,6 +63,7 @@ type CommandProgressEntry = Exclude<Extract<JournalEntry, { at: number }>, Comma
 /** Returns the spans in journal order, so a span keeps its index for the whole run. */
 export function buildWorkflowSpans({ record, journal }: Pick<WorkflowHistory, 'record' | 'journal'>): readonly Span[] {
   const builder = new SpanBuilder(record);
+  if (isDelayedRun(record)) for (const wake of record.startWakes ?? []) builder.addWake('start', wake);
   for (const entry of journal) builder.add(entry);
   return isDelayedRun(record) ? [buildDelaySpan(record, journal), ...builder.finish()] : builder.finish();
 }
@@ -106,6 +110,17 @@ class SpanBuilder {
     else if (entry.kind !== 'ended') this.#addProgress(entry);
   }
 
+  addWake(subject: string, wake: Wake): void {
+    this.#addEvent(`${subject} ${describeWake(wake)}`, wake.atMs);
+  }
+
+  #moveSleep({ at, dueMs, wake }: MovedDeadline): void {
+    const span = this.#spanByCommandOrUpdateId.get(at);
+    if (span === undefined || wake === undefined) return;
+    span.dueMs = dueMs;
+    this.addWake(span.name, wake);
+  }
+
   #addProgress(entry: CommandProgressEntry): void {
     const span = this.#spanByCommandOrUpdateId.get(entry.at);
     if (span !== undefined) applyEntryToSpan(span, entry);
@@ -143,6 +158,7 @@ class SpanBuilder {
     if (admitted) this.#addEvent('waited for its limits', atMs, { startMs: this.#record.runStartedMs });
     if (note !== undefined) this.#addNote(note, atMs);
     if (streamed !== undefined) this.#addStreamWriter(streamed, atMs);
+    if (entry.movedDeadline !== undefined) this.#moveSleep(entry.movedDeadline);
     this.#addReturnedMessages(entry);
     // Among the format markers, only a patch has a turn.
     if (format !== undefined && turn === undefined) return;

@@ -88,10 +88,11 @@ export function newWorkflow(key: WorkflowKey, workflow: NewWorkflow, nowMs: numb
 /** Applies an accepted write. The caller handles the lease and outgoing messages. */
 export function applyWorkflowWrite(
   stored: StoredWorkflow,
-  { change, entries, consumed, nowMs, attributes, keepsInbox, streamBatches = [] }: WorkflowWrite,
+  { change, entries, consumed, nowMs, attributes, movedStart, keepsInbox, streamBatches = [] }: WorkflowWrite,
 ): void {
   stored.state = applyStateChange(stored.state, change, nowMs);
   if (attributes !== undefined) stored.state = { ...stored.state, attributes };
+  if (movedStart !== undefined) stored.state = { ...stored.state, ...movedStart };
   stored.journal.push(...entries);
   stored.streamBatches.push(...streamBatches);
   const consumedSeqs = new Set(consumed);

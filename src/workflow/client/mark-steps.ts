@@ -10,8 +10,9 @@ import { isParkedByPause } from '../pauses/pauses.js';
 import { acceptsMark, stepNumberOf, stuckStepsOf, type Mark, type StuckStep } from '../records/stuck-commands.js';
 import { COMPLETED_CHILD_REMEDY, stuckRunError } from '../records/stuck-questions.js';
 import type { ClientHost } from './client-host.js';
+import { nextEntryMs, writeAndRelease } from './client-lease.js';
 import { readWorkflow } from './rerun.js';
-import { leaseStuckRun, nextEntryMs, runChangedError, stateChangedError, writeAndRelease } from './stuck-lease.js';
+import { leaseStuckRun, runChangedError, stateChangedError } from './stuck-lease.js';
 
 /** The name of a step or child, its number if several have that name, or all at which the run waits. */
 export type StepSelector = string | number | { readonly all: true };

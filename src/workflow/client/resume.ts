@@ -8,7 +8,8 @@ import { hasOpenPause, isParkedByPause } from '../pauses/pauses.js';
 import { decodeEvent } from '../records/inbox-item.js';
 import { canTryAgain, hasStuckCommand, stuckStepsOf, type StuckStep } from '../records/stuck-commands.js';
 import type { ClientHost } from './client-host.js';
-import { alreadyResumedError, hasUnreadResume, leaseStuckRun, writeAndRelease } from './stuck-lease.js';
+import { writeAndRelease } from './client-lease.js';
+import { alreadyResumedError, hasUnreadResume, leaseStuckRun } from './stuck-lease.js';
 import { pollWorkflow } from './update.js';
 
 /** How long a resume waits for a worker to try the deployed code on a rollback's question. */

@@ -1,6 +1,6 @@
 // Converts journal entries to progress events, without side effects.
 import { decodeEntry } from '../../core/records/decoded-entry.js';
-import { type CommandKind, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { type CommandKind, type JournalEntry, type MovedDeadline } from '../../core/records/workflow-journal.js';
 import type { WorkflowProgress } from '../../ports/workflow-progress.js';
 import type { WorkflowRecord } from '../../ports/workflow-store.js';
 
@@ -106,6 +106,12 @@ export class JournalProgressMapper {
     });
   }
 
+  /** A moved sleep is late only after its new time. */
+  onMoved({ at, dueMs }: MovedDeadline): void {
+    const known = this.#detailsByCommandIndex.get(at);
+    if (known !== undefined) this.#detailsByCommandIndex.set(at, { ...known, dueMs });
+  }
+
   /** Returns the state of the entry's command. */
   #detailsFor(entry: JournalEntry): CommandDetails | undefined {
     return 'at' in entry ? this.#detailsByCommandIndex.get(entry.at) : undefined;
@@ -116,6 +122,7 @@ export class JournalProgressMapper {
       const { at, command: kind, name, atMs: issuedMs, dueMs } = entry;
       this.#detailsByCommandIndex.set(at, { at, kind, name, issuedMs, startedMs: undefined, dueMs, attempts: 0 });
     }
+    if (entry.kind === 'command' && entry.movedDeadline !== undefined) this.onMoved(entry.movedDeadline);
     const known = this.#detailsFor(entry);
     if (entry.kind === 'attempt' && known !== undefined && known.kind !== 'child') {
       this.#detailsByCommandIndex.set(entry.at, { ...known, startedMs: entry.atMs, attempts: entry.attempt });

@@ -78,7 +78,7 @@ function defineOrder(ledger: Ledger, tokens: string[]) {
   return defineWorkflow({
     name: 'order',
     version: 1,
-    input: z.enum(['plain', 'held', 'backoff', 'loan', 'approval', 'tips', MARKER]),
+    input: z.enum(['plain', 'held', 'backoff', 'loan', 'approval', 'tips', 'monthly', MARKER]),
     async run(flow, plan): Promise<void> {
       if (plan === MARKER) return;
       const call = (service: string) => () => (ledger.call(service) ? null : poison('down'));
@@ -98,6 +98,7 @@ function defineOrder(ledger: Ledger, tokens: string[]) {
         await result;
       }
       while (plan === 'tips') await flow.signal('tip').then(() => flow.step('tip', call('tip')));
+      while (plan === 'monthly') await flow.sleep('month', days(30)).then(() => flow.step('bill', call('bill')));
       const ship = (): unknown => {
         if (ledger.call('ship')) return null;
         if (plan === 'held') throw new Error('no answer');

@@ -87,6 +87,29 @@ export const WORKFLOW_CASES: readonly RepeatCase[] = [
     prepare: (shop) => order(shop, 'tips', 'running').then(() => ({ args: 'order A-1 tip' })),
     effects: ['charge', 'tip', 'tip'],
   },
+  ...['', ' --event-id w-1'].map((flags): RepeatCase => ({
+    command: 'workflows wake',
+    variant: `in a loop${flags}`,
+    async prepare(shop) {
+      const untilSleeping = () =>
+        expect
+          .poll(async () => (await shop.workflows.describe('order', 'A-1'))?.waits)
+          .toMatchObject([{ name: 'month' }]);
+      await order(shop, 'monthly', 'running');
+      await untilSleeping();
+      return { args: `order A-1 month${flags}`, untilApplied: () => untilEffect(shop, 'bill').then(untilSleeping) };
+    },
+    effects: ['charge', 'bill'],
+  })),
+  {
+    command: 'workflows wake',
+    variant: '--start',
+    async prepare(shop) {
+      await shop.workflows.start('order', { id: 'A-1', input: 'plain', startAt: new Date(Date.now() + days(1)) });
+      return { args: 'order A-1 --start', ...ends(shop, 'completed') };
+    },
+    effects: SHIPPED,
+  },
   {
     command: 'workflows resolve',
     async prepare(shop) {

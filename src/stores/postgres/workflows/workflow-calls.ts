@@ -95,9 +95,23 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
   });
 }
 
-/** @param beginning the current value of that column, if the write replaces the attributes in it */
+export function changesBeginning({ attributes, movedStart }: WorkflowWrite): boolean {
+  return attributes !== undefined || movedStart !== undefined;
+}
+
+function changedBeginningColumns({ attributes, movedStart }: WorkflowWrite, beginning: string): object {
+  const { runStartedMs, ...startFields } = movedStart ?? {};
+  const fields = { ...(JSON.parse(beginning) as object), ...(attributes && { attributes }), ...startFields };
+  return {
+    beginning: JSON.stringify(fields),
+    ...(attributes && { attributes: toAttributeIndexKeys(attributes) }),
+    ...(movedStart && { run_started_ms: String(runStartedMs) }),
+  };
+}
+
+/** @param beginning the current value of that column, if the write changes it */
 export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
-  const { change, consumed, outgoing, release, attributes, keepsInbox, unlessNewEvent, streamBatches } = write;
+  const { change, consumed, outgoing, release, movedStart, keepsInbox, unlessNewEvent, streamBatches } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
   const { small: entries, large: largeValue } = splitBySize(serializeEntries(write));
@@ -113,10 +127,7 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     wake_ms: ends ? undefined : release?.wakeMs?.toString(),
     batches: streamBatches?.map((batch) => JSON.stringify(batch)),
     ...changedColumns(change, write.nowMs),
-    ...(attributes !== undefined && {
-      beginning: JSON.stringify({ ...(JSON.parse(beginning) as object), attributes }),
-      attributes: toAttributeIndexKeys(attributes),
-    }),
+    ...(changesBeginning(write) && changedBeginningColumns(write, beginning)),
     ...(outgoing.length > 0 && {
       sender: serializeWorkflowKey(key),
       message_ids: outgoing.map(({ messageId }) => toIndexableKey(messageId)),
@@ -125,9 +136,10 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
   });
   const parts = {
     events: (ends && keepsInbox !== true) || consumed.length > 0,
-    continued,
+    // This clause also sets `run_started_ms`.
+    continued: continued || movedStart !== undefined,
     outgoing: outgoing.length > 0,
-    attributes: attributes !== undefined,
+    attributes: changesBeginning(write),
     stream: streamBatches !== undefined,
   };
   return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts, largeValue };

@@ -30,7 +30,7 @@ abstract class WaitCommand<Work> extends Command {
 
 export class SleepCommand extends WaitCommand<SleepWork> {
   readonly kind = 'sleep';
-  /** The latest move, if this is the deadline of a scope. */
+  /** The latest move, by a wake or because this is the deadline of a delayed scope. */
   moved: MovedDeadline | undefined;
 
   override get dueMs(): number | undefined {
