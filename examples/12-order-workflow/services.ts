@@ -23,8 +23,10 @@ export abstract class Stock {
   abstract release(orderId: string): Promise<void>;
 }
 
+const signals = { packed: Packed };
+
 @injectable()
-@Workflow('fulfil-order', { version: 1, input: Order, result: Receipt, signals: { packed: Packed } })
+@Workflow('fulfil-order', { version: 1, input: Order, result: Receipt, signals })
 export class FulfilOrder {
   readonly #payments: Payments;
   readonly #stock: Stock;
@@ -34,7 +36,7 @@ export class FulfilOrder {
     this.#stock = stock;
   }
 
-  async run(flow: ExtendedFlow<FulfilOrder>, order: Order): Promise<Receipt> {
+  async run(flow: ExtendedFlow<{ signals: typeof signals }>, order: Order): Promise<Receipt> {
     let stage = 'paying';
     flow.query('stage', () => stage);
 
@@ -44,7 +46,7 @@ export class FulfilOrder {
     await flow.step('reserve', () => this.#stock.reserve(order), { compensate: () => this.#stock.release(order.id) });
 
     stage = 'waiting for the warehouse';
-    const packed = await flow.signal('packed', { payload: Packed, timeoutMs: hours(48) });
+    const packed = await flow.signal('packed', { timeoutMs: hours(48) });
     if (packed === undefined) throw flow.failure('never packed'); // compensates completed steps in reverse order
 
     stage = `packed by ${packed.by}`;

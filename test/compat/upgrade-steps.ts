@@ -21,5 +21,6 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
       'example examples/10-outbox-postgres/services.ts',
     ],
   },
+  { heading: 'Signals of a class', breaks: ['example examples/12-order-workflow/services.ts'] },
   { heading: 'Transactions', breaks: ['name guardTransactions'] },
 ];

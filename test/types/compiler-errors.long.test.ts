@@ -46,6 +46,8 @@ const MISTAKES = Object.entries({
   "export class F { @Query({ result: z.number() }) a() { return ''; } }": 'MethodMustReturn<number>',
   "@Workflow('g', { version: 1, input: z.string() }) export class G { async run(_: ExtendedFlow<G>, _n: number) {} }":
     'ParameterMustAccept<string>',
+  "@Workflow('n', { version: 1, input: z.null(), signals: { paid: z.number() } }) export class N { async run(_: ExtendedFlow<N>) {} }":
+    'ExtendedFlow<{ signals: typeof signals }>',
   "void client.signal(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,
   "void client.query(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,
   "void client.update(Expense, 'a', 'aproved', 'ann');": KNOWN_NAMES,

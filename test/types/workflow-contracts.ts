@@ -13,6 +13,7 @@ import {
   type WorkflowClient,
   type WorkflowDefinition,
   type ExtendedHandle,
+  type WorkflowOptions,
   type WorkflowReference,
 } from 'pulsework/workflow';
 import { expectTypeOf } from 'vitest';
@@ -178,6 +179,81 @@ class Approval {
 await client.signal(Approval, '1', 'approved', 'ann');
 await client.query(Approval, '1', 'stage');
 expectTypeOf(await client.handle(Approval, '1').result()).toEqualTypeOf<string>();
+
+const signals = { packed: z.object({ by: z.string() }), vote: z.string().transform(Number), any: z.unknown() };
+
+@Workflow('parcel', { version: 1, input: z.null(), signals })
+class Parcel {
+  async run(flow: ExtendedFlow<{ signals: typeof signals }>): Promise<void> {
+    expectTypeOf(await flow.signal('packed')).toEqualTypeOf<{ by: string }>();
+    expectTypeOf(await flow.signal('vote', { timeoutMs: 5 })).toEqualTypeOf<number | undefined>();
+    // @ts-expect-error -- the name is misspelled
+    await flow.signal('pakced');
+  }
+}
+await client.signal(Parcel, '1', 'vote', '5');
+// @ts-expect-error -- the name is misspelled
+await client.signal(Parcel, '1', 'pakced', { by: 'ann' });
+
+// @ts-expect-error -- the class does not show the signals of its options
+@Workflow('untyped', { version: 1, input: z.null(), signals })
+export class UntypedSignals {
+  async run(_: ExtendedFlow<UntypedSignals>): Promise<void> {}
+}
+
+// @ts-expect-error -- this flow accepts any name
+@Workflow(contract.name, contract)
+export class OpenSignals {
+  async run(_: ExtendedFlow): Promise<void> {}
+}
+
+// @ts-expect-error -- the flow lacks a declared signal
+@Workflow('missing', { version: 1, input: z.null(), signals })
+export class MissingSignal {
+  async run(_: ExtendedFlow<{ signals: Omit<typeof signals, 'vote'> }>): Promise<void> {}
+}
+
+// @ts-expect-error -- the flow has another payload
+@Workflow('other', { version: 1, input: z.null(), signals: { ...signals, packed: z.number() } })
+export class OtherPayload {
+  async run(_: ExtendedFlow<{ signals: typeof signals }>): Promise<void> {}
+}
+
+@Workflow('methods', { version: 1, input: z.null(), signals: { packed: signals.packed } })
+export class SignalMethods {
+  @Signal(signals.packed)
+  packed(_: { by: string }): void {}
+
+  async run(flow: ExtendedFlow<SignalMethods>): Promise<void> {
+    expectTypeOf(await flow.signal('packed')).toEqualTypeOf<{ by: string }>();
+  }
+}
+
+@Workflow('no-flow', { version: 1, input: z.null(), signals })
+export class WithoutFlow {
+  async run(): Promise<void> {}
+}
+
+export function withGenericSignals<S extends Record<string, StandardSchemaV1>>(declared: S): unknown {
+  @Workflow('generic', { version: 1, input: z.null(), signals: declared })
+  class Generic {
+    async run(_: ExtendedFlow<{ signals: S }>): Promise<void> {}
+  }
+  return Generic;
+}
+
+// @ts-expect-error -- the option is misspelled
+@Workflow('typo', { version: 1, input: z.null(), signal: signals })
+export class MisspelledOption {
+  async run(): Promise<void> {}
+}
+
+declare const anyOptions: WorkflowOptions;
+
+@Workflow('any-options', anyOptions)
+export class UnknownSignals {
+  async run(_: ExtendedFlow<UnknownSignals>): Promise<void> {}
+}
 
 // Programs that were written before these types existed.
 await client.signal(order, '1', anyName, body);

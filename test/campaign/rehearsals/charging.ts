@@ -68,7 +68,7 @@ function workflows(world: World) {
       this.wh += amount;
     }
 
-    async run(flow: wf.ExtendedFlow, start: z.infer<typeof Plugged>) {
+    async run(flow: wf.ExtendedFlow<{ signals: { stopped: typeof Unplugged } }>, start: z.infer<typeof Plugged>) {
       const { sessionId } = start;
       const tariff = await flow.step('tariff', () => ({ centsPerKwh: 40, fees: [100, 25], validUntil: 1_900_000_000 }));
       const hold = await flow.step('authorise', () => ({ holdId: `H-${sessionId}`, approved: true }));
