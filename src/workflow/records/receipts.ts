@@ -1,5 +1,5 @@
-// A receipt says that a published call has been stored. It is kept outside the workflow, so it outlives a deletion or a
-// retry.
+// A receipt says that a published call has been stored, or that a sleep was woken. It is kept outside the workflow,
+// so it outlives a deletion or a retry.
 import { hours } from '../../core/base/options.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { RECORD_KINDS } from './record-kinds.js';

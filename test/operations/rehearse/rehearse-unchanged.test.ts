@@ -1,5 +1,5 @@
 // Rehearsals of the running release, which must pass and leave no trace whatever has happened before.
-import { defineHandler, seconds, success, topic } from 'pulsework';
+import { days, defineHandler, seconds, success, topic } from 'pulsework';
 import { testFleet, type TestFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
@@ -43,6 +43,30 @@ test('a NaN that the running release sends too fails no rehearsal', async () => 
   await sit(fleet, 'waiting', [], false);
   expect(fleet.published(grades).map(({ payload }) => payload)).toEqual([{ average: 'NaN' }]);
   expect(await verdictOf(fleet, school())).toMatchObject(passes());
+});
+
+test('woken sleeps and moved starts fail no rehearsal', async () => {
+  const trial = defineWorkflow({
+    name: 'trial',
+    version: 1,
+    input: z.null(),
+    async run(flow) {
+      await flow.sleep('period', days(14));
+      await flow.step('bill', () => 'billed');
+    },
+  });
+  const fleet = await startFleet(running(trial), 1);
+  const until = new Date(fleet.clock.now() + days(30));
+  for (const id of ['ended', 'moved']) await fleet.workflows.start(trial, { id, input: null });
+  await fleet.workflows.start(trial, { id: 'delayed', input: null, startAt: until });
+  await fleet.advanceBy(seconds(2));
+
+  await fleet.workflows.wake(trial, 'ended', 'period');
+  await fleet.workflows.wake(trial, 'moved', 'period', { until });
+  await fleet.workflows.wake(trial, 'delayed', { start: true });
+  await fleet.advanceBy(seconds(2));
+
+  expect(await verdictOf(fleet, running(trial))).toMatchObject(passes());
 });
 
 test('a rehearsal after operator actions and a crash runs no step or handler, and writes nothing', async () => {

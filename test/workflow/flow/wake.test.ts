@@ -12,6 +12,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
 import { gate } from '../../support/workflow/fleet-tools.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 
 const START = { start: true } as const;
 
@@ -289,6 +290,20 @@ describe('with other commands', () => {
     expect(await test.describe('job', 'a')).toMatchObject({ status: 'stuck', error });
   });
 
+  it('a retry starts a moved sleep again, which a new eventId can move', async () => {
+    await using test = await started(Trial, 'trial');
+    const until = test.after(days(30));
+    await test.wake(Trial, 'a', 'trial-period', { until });
+    await test.workflows.terminate(Trial, 'a');
+    await test.retry(Trial, 'a');
+    await test.settled();
+    expect((await test.describe(Trial, 'a'))?.waits).toMatchObject([{ untilMs: test.zeroMs + days(14) }]);
+
+    await test.wake(Trial, 'a', 'trial-period', { until, eventId: 'after-retry' });
+
+    expect(await test.result(Trial, 'a')).toBe(until.getTime());
+  });
+
   it('a retry and a fork keep a woken sleep', async () => {
     let isBroken = true;
     await using test = await started(
@@ -396,6 +411,17 @@ describe('a delayed start', () => {
     expect(startWakes[0]?.fromMs).toBe(test.zeroMs + days(10));
     expect(startWakes.at(-1)?.untilMs).toBe(test.zeroMs + hours(102));
   });
+});
+
+it('a run with a codec moves its start and its sleep', async () => {
+  await using test = await testWorkflow(Trial, { workflowCodec: testCodec('k1'), strict: true });
+  const zeroMs = test.clock.now();
+  await test.start(Trial, { id: 'a', input: null, startAt: new Date(zeroMs + days(10)) });
+
+  await test.wake(Trial, 'a', START);
+  await test.wake(Trial, 'a', 'trial-period', { until: new Date(zeroMs + days(2)) });
+
+  expect(await test.result(Trial, 'a')).toBe(zeroMs + days(2));
 });
 
 it('a client waits for a store that is down, and resolves once the wake is stored', async () => {
