@@ -78,7 +78,7 @@ it('each marker has the format with which it is stored', () => {
     5: ['declaredPatch', 'reopenedRaceLoser'],
     6: ['freedMapSlot', 'settlingAfterStop'],
     7: ['newRun', 'repeatedRemoteRequest'],
-    8: ['sagaRules', 'movedScopeDeadline', 'correctedValue', 'returnedMessages', 'sendableKeys'],
+    8: ['sagaRules', 'movedScopeDeadline', 'wokenSleep', 'correctedValue', 'returnedMessages', 'sendableKeys'],
     9: ['pointOfNoReturn', 'doubtRules', 'workflowClock', 'temporalValue'],
   });
 });

@@ -6,7 +6,7 @@ import { OptionChecker } from '../../core/base/options.js';
 import { isValidTime, toDate, type PointInTime } from '../../core/base/temporal.js';
 import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { AcquiredWorkflow, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { AcquiredWorkflow, WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
 import type { ClientHost } from './client-host.js';
 import { acquireSoon, writeAndRelease } from './client-lease.js';
@@ -68,7 +68,7 @@ export async function wakeWorkflow(host: ClientHost, key: WorkflowKey, request: 
   } finally {
     await release(host, leased, write === 'repeat' ? undefined : write);
   }
-  if (write !== 'repeat' && write.movedStart !== undefined) await requireMovedStart(host, key);
+  if (write !== 'repeat' && write.movedStart !== undefined) await requireMovedStart(host, leased.record);
   return write !== 'repeat';
 }
 
@@ -103,8 +103,9 @@ async function release(host: ClientHost, leased: AcquiredWorkflow, write: WakeWr
 }
 
 /** A custom store may not know `movedStart`. */
-async function requireMovedStart(host: ClientHost, key: WorkflowKey): Promise<void> {
+async function requireMovedStart(host: ClientHost, { name, id, seed }: WorkflowRecord): Promise<void> {
+  const key = { name, id };
   const record = await host.records.quiet.runs.getOutline(key);
-  if (record === undefined || record.startWakes !== undefined) return;
+  if (record?.seed !== seed || record.startWakes !== undefined) return;
   throw wrongStateError(key, 'keeps its start time, because its store does not apply "movedStart" in a write');
 }
