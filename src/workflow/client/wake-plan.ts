@@ -109,8 +109,8 @@ function requireShown(
   { name, id }: WorkflowRecord,
   open: readonly Pick<RecordedSleep, 'dueMs'>[],
 ): void {
-  if (shownDueMs !== undefined && !open.some(({ dueMs }) => dueMs === shownDueMs))
-    throw stateChangedError({ name, id });
+  if (shownDueMs === undefined || open.some(({ dueMs }) => dueMs === shownDueMs)) return;
+  throw stateChangedError({ name, id });
 }
 
 function sleepsAgainError({ name, id }: WorkflowRecord, sleep: string): Error {

@@ -126,7 +126,7 @@ describe('a sleep', () => {
 describe.for([
   {
     loop: 'a loop',
-    async run(flow: ExtendedFlow): Promise<void> {
+    run: async (flow: ExtendedFlow): Promise<void> => {
       for (;;) {
         await flow.sleep('month', days(30));
         await flow.step('bill', () => null);
@@ -135,7 +135,7 @@ describe.for([
   },
   {
     loop: 'a loop by continueAsNew',
-    async run(flow: ExtendedFlow): Promise<void> {
+    run: async (flow: ExtendedFlow): Promise<void> => {
       await flow.sleep('month', days(30));
       await flow.step('bill', () => null);
       return flow.continueAsNew(null);
@@ -155,8 +155,9 @@ describe.for([
     await using test = await started(job(run));
     const answers: boolean[] = [];
 
-    for (const eventId of ['1', '1', '1', '2', '1', '2'])
+    for (const eventId of ['1', '1', '1', '2', '1', '2']) {
       answers.push(await test.wake('job', 'a', 'month', { eventId }));
+    }
 
     expect(answers).toEqual([true, false, false, true, false, false]);
     await expect(test.wake('job', 'a', 'month')).rejects.toMatchObject(refusal('sleeps there again'));
