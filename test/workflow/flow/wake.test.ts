@@ -391,8 +391,11 @@ describe('a delayed start', () => {
     expect(test.steps).toEqual([]);
   });
 
-  it('collects the signal that came with it, without waiting for the original time', async () => {
-    await using test = await testWorkflow(job((flow) => flow.collect('edit', { quietMs: minutes(1) })));
+  it('under a reused id collects the signal that came with it, without waiting for the original time', async () => {
+    const digest = job((flow) => flow.collect('edit', { quietMs: minutes(1) }), { idReuse: 'after-end' });
+    await using test = await started(digest);
+    await test.signal('job', 'a', 'edit', 0);
+    await test.ended('job', 'a');
     const startAt = new Date(test.clock.now() + days(10));
     await test.signalWithStart('job', { id: 'a', input: null, startAt, signal: 'edit', payload: 1 });
 
