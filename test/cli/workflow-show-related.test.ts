@@ -2,7 +2,7 @@
 import { days } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
-import { defineWorkflow, memoryWorkflowStore, stepLimit } from 'pulsework/workflow';
+import { defineWorkflow, stepLimit } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { closedAfterTest } from '../support/closed-after-test.js';
@@ -37,7 +37,8 @@ it('`workflows show` prints the place of a step in the queue of its limit', asyn
     input: z.number(),
     run: (flow, count) => flow.all(Array.from({ length: count }, () => flow.step('send', () => undefined, { limit }))),
   });
-  const config = { ...queueingWorkflows(), workflows: { store: memoryWorkflowStore(), definitions: [digest] } };
+  const service = queueingWorkflows();
+  const config = { ...service, workflows: { ...service.workflows, definitions: [digest] } };
   const { runtime, workflows } = await startApplication(config, embedded());
   closedAfterTest(runtime);
   for (const [id, input] of Object.entries({ first: 61, second: 60, last: 1 })) {
