@@ -15,6 +15,7 @@ import { avroCodec } from 'pulsework/avro';
 import { openTelemetry } from 'pulsework/otel';
 import { jsonSchemaCodec } from 'pulsework/schemas';
 import { memoryAttemptStore } from 'pulsework/testing';
+import { stepLimit } from 'pulsework/workflow';
 import { z } from 'zod';
 import { UNSET, type Levels, type Row, type Rule } from './covering-array.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
@@ -232,6 +233,7 @@ export const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
   'step.compensate': BUILT,
   'step.onCancel': ['rerun'],
   'step.onExhausted': ['hold'],
+  'step.limit': set(() => stepLimit('printer', { concurrency: 1, rate: { limit: 100, perMs: minutes(1) } })),
   'step.remote': [OBJECT],
   'step.remote.result': set(() => z.string()),
   'step.remote.message': [{ key: 'depot' }],
