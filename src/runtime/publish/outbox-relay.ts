@@ -11,7 +11,7 @@ import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-
 import { builtInTraitsOf } from '../../ports/store-traits.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
 import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
-import { attachOutboxObserver } from '../effects/outbox-observers.js';
+import { setOutboxTraceSource } from '../effects/outbox-tracing.js';
 import type { TelemetryHost } from '../hooks/telemetry-host.js';
 import { BrokerProbe } from './broker-probe.js';
 import { OutboxDispatcher } from './outbox-dispatcher.js';
@@ -73,11 +73,8 @@ export class OutboxRelay {
     this.#storeStall = new OperationStallTracker(deps.calls.stalls, { kind: 'storage' });
     this.#brokerStall = new OperationStallTracker(deps.calls.stalls, { kind: 'connection' });
     this.#probe = new BrokerProbe(deps.transport, deps.clock);
-    const { store, logger, telemetry } = deps;
-    attachOutboxObserver(store, {
-      logger,
-      currentTraceContext: () => telemetry.contain('contextOf', () => telemetry.workflowHooks.contextOf?.({})),
-    });
+    const { store, telemetry } = deps;
+    setOutboxTraceSource(store, () => telemetry.contain('contextOf', () => telemetry.workflowHooks.contextOf?.({})));
   }
 
   start(): void {

@@ -215,13 +215,12 @@ describe('an outbox', () => {
     expect(await numbers(segment.name)).toEqual([1]);
   });
 
-  it('logs an error from the telemetry that was passed to open(), and still adds the message', async () => {
+  it('logs an error from the telemetry of its runtime, and still adds the message', async () => {
     const { world, outbox, add, numbers } = worldWithOutbox();
-    await world.start({ ...NONE, outbox });
     const contextOf = (): never => {
       throw new Error('broken propagator');
     };
-    await outbox.open({ telemetry: { contextOf } });
+    await world.start({ ...NONE, outbox, telemetry: { contextOf } });
     add(receipt(1));
     await world.clock.advanceBy(1);
     expect(await numbers()).toEqual([1]);
