@@ -18,6 +18,8 @@ export interface StoredScheduleOptions extends ScheduleOptions {
   /** The version that accepted the input. Earlier releases do not set it, but keep it with the options. */
   readonly version?: number | undefined;
   readonly declaredFields?: DeclaredFields | undefined;
+  /** The attributes that plugins have supplied. */
+  readonly contextNames?: readonly string[] | undefined;
 }
 
 /** The input is stored once for each start in a pass. */

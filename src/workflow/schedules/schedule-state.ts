@@ -43,7 +43,7 @@ export interface ScheduleState {
   readonly unclaimedSinceMs?: number | undefined;
   /** That has lasted too long for a restart. */
   readonly isRemoved?: true | undefined;
-  /** A `set` call that applies if the config goes away, as in a rollback to a release that makes such calls. */
+  /** A `set` call of release 2.0.0 or older, which applies if the config goes away, as in a rollback. */
   readonly deferredSet?: { readonly options: StoredScheduleOptions; readonly atMs: number } | undefined;
 }
 

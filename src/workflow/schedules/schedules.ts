@@ -1,19 +1,21 @@
 // The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { Logger } from '../../ports/logger.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { CreationHooks } from '../../runtime/base/creation-hooks.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { ScheduleOptions } from '../define/schedule-definition.js';
 import { WorkflowError } from '../define/workflow-errors.js';
+import { describeAttributesLimitViolation } from '../events/event-limits.js';
 import { recordKeyOf, workflowOfRecord } from '../records/record-kinds.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
 import { announcedConfigOf } from './config-claim.js';
+import { contextOfCaller, contextOfSchedule, withContext } from './schedule-context.js';
 import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';
 import { scheduleStateOf, sendScheduleCommand, schedulesOf, type ScheduleSnapshot } from './schedule-record.js';
-import { workflowIdForTick, type ScheduleAction } from './schedule-state.js';
+import { workflowIdForTick, type ScheduleAction, type ScheduleState } from './schedule-state.js';
 
 const REMOVED_ERROR = 'no running worker has this schedule in its config';
 
@@ -41,7 +43,7 @@ export interface ScheduleCall {
 
 export interface SchedulesDependencies {
   readonly records: WorkflowRecords;
-  readonly logger: Pick<Logger, 'warn'>;
+  creationHooks(): CreationHooks | undefined;
   now(): number;
   /** Returns random letters and digits. */
   newId(): string;
@@ -60,9 +62,10 @@ export class Schedules {
   }
 
   /**
-   * Creates a schedule or replaces its options. A paused schedule stays paused. Has no effect while running workers
-   * have the schedule in their `schedules` option.
-   * @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID, WORKFLOW_NOT_FOUND
+   * Creates a schedule or replaces its options. A paused schedule stays paused. Its runs get the search attributes that
+   * the `onCreate` hooks of plugins return for this call. If they return none, those of the previous call stay.
+   * @throws ConfigurationError; WorkflowError WORKFLOW_VALUE_INVALID, WORKFLOW_NOT_FOUND, and ILLEGAL_STATE if running
+   *   workers have the schedule in their `schedules` option
    * @example
    * await workflows.schedules.set(report, 'nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin', input: 'eu' });
    */
@@ -73,20 +76,22 @@ export class Schedules {
   ): Promise<void> {
     const key = scheduleKey(workflow, id);
     const schedule = { name: workflowOfRecord(key), id };
-    const stored = await toStoredScheduleOptions(
+    const context = contextOfCaller(schedule.name, options, this.#deps.creationHooks());
+    const given = await toStoredScheduleOptions(
       schedule,
       options,
       () => this.#deps.newest(workflow, id),
       this.#deps.now(),
     );
-    const isInConfig = await this.#isInLiveConfig(key);
-    await this.#sendCommand(key, { kind: 'set', options: stored, ...(!isInConfig && { overridesConfig: true }) });
-    if (isInConfig) {
-      this.#deps.logger.warn('schedules.set() has no effect while running workers have the schedule in their config', {
-        workflow: schedule.name,
-        schedule: id,
-      });
+    const previous = await this.#readOptions(key);
+    await this.#refuseIfInLiveConfig(key, previous, 'change it there, or pause it');
+    // An operator who changes the timing has no context, and must not take the tenant away.
+    const stored = withContext(given, context ?? contextOfSchedule(previous));
+    const problem = stored.attributes && describeAttributesLimitViolation(stored.attributes);
+    if (problem !== undefined) {
+      throw new WorkflowError('WORKFLOW_VALUE_INVALID', `${describeSchedule(schedule)}: ${problem}`);
     }
+    await this.#sendCommand(key, { kind: 'set', options: stored, overridesConfig: true });
   }
 
   /** Stops future ticks and drops queued ones. Running workflows continue. @throws WorkflowError WORKFLOW_NOT_FOUND */
@@ -126,10 +131,7 @@ export class Schedules {
     if (found === undefined) return false;
     // No worker may be able to apply a command either.
     if (found instanceof Error) return schedulesOf(this.#deps.records).remove(key);
-    if (await this.#isInLiveConfig(key)) {
-      const problem = 'is in the config of running workers; pause it, or remove it from the config';
-      throw new WorkflowError('ILLEGAL_STATE', `${describeSchedule({ name: workflowOfRecord(key), id })} ${problem}`);
-    }
+    await this.#refuseIfInLiveConfig(key, await this.#readOptions(key), 'pause it, or remove it from the config');
     await this.#sendCommand(key, { kind: 'delete' });
     return true;
   }
@@ -173,13 +175,18 @@ export class Schedules {
     return stored === undefined || stored instanceof Error ? stored : describeSnapshot(key, stored);
   }
 
-  /** False for an unreadable schedule, which `set` may be about to repair. */
-  async #isInLiveConfig(key: WorkflowKey): Promise<boolean> {
-    const { records } = this.#deps;
-    const stored = await schedulesOf(records).read(key);
-    if (stored === undefined || stored instanceof Error || describeSnapshot(key, stored) instanceof Error) return false;
-    const config = scheduleStateOf(stored).options?.config;
-    return config !== undefined && records.scheduleConfigs.isLive(announcedConfigOf(config));
+  /** Undefined for an unreadable schedule, which `set` may be about to repair. */
+  async #readOptions(key: WorkflowKey): Promise<ScheduleState['options']> {
+    const stored = await schedulesOf(this.#deps.records).read(key);
+    if (stored === undefined || stored instanceof Error) return undefined;
+    return describeSnapshot(key, stored) instanceof Error ? undefined : scheduleStateOf(stored).options;
+  }
+
+  async #refuseIfInLiveConfig(key: WorkflowKey, options: ScheduleState['options'], remedy: string): Promise<void> {
+    const config = options?.config;
+    if (config === undefined || !(await this.#deps.records.scheduleConfigs.isLive(announcedConfigOf(config)))) return;
+    const schedule = describeSchedule({ name: workflowOfRecord(key), id: key.id });
+    throw new WorkflowError('ILLEGAL_STATE', `${schedule} is in the config of running workers; ${remedy}`);
   }
 
   async #sendCommandIfExists(key: WorkflowKey, action: ScheduleAction, call?: ScheduleCall): Promise<void> {
@@ -206,7 +213,7 @@ function describeSnapshot(key: WorkflowKey, snapshot: ScheduleSnapshot): Schedul
   try {
     const { options, paused, nextMs, queued, lastId, error, isRemoved } = scheduleStateOf(snapshot);
     if (options === undefined) return undefined;
-    const { version: _version, declaredFields: _declaredFields, config, ...given } = options;
+    const { version: _version, declaredFields: _declaredFields, contextNames: _contextNames, config, ...given } = options;
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
     const source = config && (isRemoved ? { nextMs: undefined, error: REMOVED_ERROR } : { isInConfig: true as const });
     return {

@@ -129,19 +129,20 @@ it.each(['removed', 'without workers'])('a schedule that was %s for hours catche
   expect(ticks).toEqual(['old 4', 'old 6']);
 });
 
-it('the config takes over from set() at startup, and a rollback hands the schedule back', async () => {
+it('the config takes over from set(), which is refused until a minute after a rollback', async () => {
   const { ticks, release } = reports();
   const old = release();
   const fleet = await startFleet(old);
   const set = () => fleet.workflows.schedules.set('report', 'often', { everyMs: minutes(2), input: 'set' });
   await set();
   await fleet.deploy(release('config'), { workers: 1, pauseMs: 0 });
-  await set();
+  await expect(set()).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
   await fleet.advanceBy(seconds(130));
   await expect(fleet.workflows.schedules.delete('report', 'often')).rejects.toMatchObject({ code: 'ILLEGAL_STATE' });
   await fleet.deploy(old, { pauseMs: 0 });
+  await fleet.advanceBy(minutes(1));
   await set();
-  await fleet.advanceBy(minutes(4));
+  await fleet.advanceBy(minutes(3));
   expect(ticks).toEqual(['config 2', 'set 4', 'set 6']);
 });
 
