@@ -3,6 +3,8 @@
 export const ENGINE_SIGNAL_NAMES = {
   /** A store buffers only signals for a workflow that has not started. */
   earlyCancel: 'pulsework/cancel',
+  /** The message behind a cancellation whose trigger has `onLate`. It outlasts the cancellation in the inbox. */
+  cancelCopy: 'pulsework/cancel-copy',
   pause: 'pulsework/pause',
   retryNow: 'pulsework/retry-now',
   permit: 'pulsework/permit',

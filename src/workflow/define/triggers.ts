@@ -6,7 +6,8 @@ import type { Delivery } from '../../core/handler/delivery.js';
 import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { isTopic, topic, type Topic } from '../../core/message/topic.js';
-import type { Skip } from '../../core/outcome/outcome.js';
+import type { Outcome, Skip } from '../../core/outcome/outcome.js';
+import type { WorkflowRecord } from '../../ports/workflow-store.js';
 
 export { CANCELLATION_NAME };
 
@@ -29,6 +30,8 @@ export interface StartOnOptions<P, In> extends TriggerOptions<P> {
   readonly attributes?: ((message: Delivery<P>) => Readonly<Record<string, string>>) | undefined;
 }
 
+type LateFunction<P> = (message: Delivery<P>, run: WorkflowRecord) => Outcome | Promise<Outcome>;
+
 export interface SignalOnOptions<P> extends TriggerOptions<P> {
   /** The signal name. */
   readonly signal: string;
@@ -36,9 +39,22 @@ export interface SignalOnOptions<P> extends TriggerOptions<P> {
   readonly payload?: ((message: Delivery<P>) => unknown) | undefined;
   /** A workflow receives one signal for each event id. @default the identity of the message */
   readonly eventId?: ((message: Delivery<P>) => string) | undefined;
+  /**
+   * Handles a message whose run has ended, or completes or times out without reading the signal. Like any handler, it
+   * can run more than once.
+   * @default the message becomes a dead letter
+   */
+  readonly onLate?: LateFunction<P> | undefined;
 }
 
-export type CancelOnOptions<P> = TriggerOptions<P>;
+export type CancelOnOptions<P> = TriggerOptions<P> & {
+  /**
+   * Handles a message whose run has ended without a cancellation, or passes its point of no return in spite of it. Like
+   * any handler, it can run more than once.
+   * @default the message becomes a dead letter
+   */
+  readonly onLate?: LateFunction<P> | undefined;
+};
 
 export interface ResolveOnOptions<P> {
   /** The name that the workflow gives to `flow.callback`. */
@@ -94,7 +110,7 @@ export function signalOn<S extends Topic<never> | string>(
   source: S,
   options: SignalOnOptions<PayloadOf<S>>,
 ): WorkflowTrigger<never> {
-  const check = checkTrigger('signalOn', source, options, ['payload', 'eventId'], ['signal']);
+  const check = checkTrigger('signalOn', source, options, ['payload', 'eventId', 'onLate'], ['signal']);
   check.required(options, { signal: 'the name of a signal' });
   check.nonEmptyString('signal', options.signal);
   checkSignalName(options.signal, check);
@@ -112,7 +128,7 @@ export function cancelOn<S extends Topic<never> | string>(
   source: S,
   options: CancelOnOptions<PayloadOf<S>>,
 ): WorkflowTrigger<never> {
-  checkTrigger('cancelOn', source, options, []).throwIfAny();
+  checkTrigger('cancelOn', source, options, ['onLate']).throwIfAny();
   return {
     ...(options as CancelOnOptions<unknown>),
     kind: 'cancel',

@@ -1,6 +1,6 @@
 // An early signal or cancellation whose workflow did not start in time returns to the event topic, marked as expired.
 // So does a signal that a completed or timed-out run has not read. The topic's handler turns it into a dead letter, and a redrive
-// of that letter sends the event again.
+// of that letter sends the event again. An event with the copy of a trigger's message goes to `onLate` instead.
 import type { Delivery } from '../../core/handler/delivery.js';
 import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
 import { REDRIVE_COUNT_PROPERTY } from '../../core/outcome/redrive-count.js';
@@ -11,7 +11,7 @@ import type { InboxEvent, WorkflowKey, WorkflowRecord } from '../../ports/workfl
 import { describeKey } from '../define/workflow-errors.js';
 import type { EventMessage } from '../events/event-message.js';
 import { givenIdOfSignal } from '../records/event-ids.js';
-import { decodeEvent } from '../records/inbox-item.js';
+import { decodeEvent, type CancelCopyItem } from '../records/inbox-item.js';
 import { shortHash } from '../values/run-values.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { mustReachRun } from './late-signals.js';
@@ -37,12 +37,39 @@ export function toUnreadEvent(
   { name: workflow, id, seed }: WorkflowRecord,
   signal: UnreadSignal,
 ): UnreadEvent | undefined {
-  const { name, payload, isOptional } = signal;
+  const { name, payload, isOptional, triggerCopy } = signal;
   const pulseworkExpiryId = UNREAD_ID_PREFIX + shortHash([workflow, id, seed, signal.eventId]);
   // The workflow remembers the original id, and would drop a redrive as a repeat.
   const eventId = `${givenIdOfSignal(signal)}/unread`;
-  const event = { v: 1, id, kind: 'signal', name, eventId, payload, pulseworkExpiryId } as const;
+  const event = { v: 1, id, kind: 'signal', name, eventId, payload, pulseworkExpiryId, triggerCopy } as const;
   return isOptional !== true && mustReachRun(event) ? event : undefined;
+}
+
+export function toLateCancellationEvent(key: WorkflowKey, { cancelId, triggerCopy }: CancelCopyItem): UnreadEvent {
+  const pulseworkExpiryId = expiryIdOfCancellation(key, cancelId);
+  return { v: 1, id: key.id, kind: 'cancel', eventId: cancelId, pulseworkExpiryId, triggerCopy };
+}
+
+export function expiryIdOfCancellation({ name, id }: WorkflowKey, cancelId: string): string {
+  return `late/${shortHash([name, id, cancelId])}`;
+}
+
+/**
+ * Several messages may report the same event. The first one counts, with its redeliveries, and so does a redrive.
+ * @returns false for any other message
+ * @throws store errors
+ */
+export async function claimExpiryId(
+  expiryId: string,
+  delivery: Delivery,
+  { records: { receipts } }: Pick<IntakeDependencies, 'records'>,
+): Promise<boolean> {
+  if (delivery.properties[REDRIVE_COUNT_PROPERTY] !== undefined) return true;
+  const copyId = `${expiryId}/${messageIdentityOf(delivery)}`;
+  if ((await receipts.has(expiryId)) && !(await receipts.has(copyId))) return false;
+  await receipts.add(copyId);
+  await receipts.add(expiryId);
+  return true;
 }
 
 export function isExpiredEvent({ payload, properties }: Delivery<EventMessage>): boolean {
@@ -68,13 +95,10 @@ export function withDecodedPayload(event: EventMessage, codec: WorkflowCodec | u
 export async function rejectExpiredEvent(
   name: string,
   delivery: Delivery<EventMessage>,
-  { records: { receipts } }: Pick<IntakeDependencies, 'records'>,
+  deps: Pick<IntakeDependencies, 'records'>,
 ): Promise<Outcome> {
   const { id, kind, pulseworkExpiryId: expiryId = '' } = delivery.payload;
-  const copyId = `${expiryId}/${messageIdentityOf(delivery)}`;
-  if ((await receipts.has(expiryId)) && !(await receipts.has(copyId))) return success();
-  await receipts.add(copyId);
-  await receipts.add(expiryId);
+  if (!(await claimExpiryId(expiryId, delivery, deps))) return success();
   if (expiryId.startsWith(UNREAD_ID_PREFIX)) {
     return poison(
       `workflow ${describeKey({ name, id })} ended without reading this signal; act on it yourself, or redrive it to a later run; a retry of a timed-out run receives it without a redrive`,

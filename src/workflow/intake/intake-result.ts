@@ -15,7 +15,8 @@ export interface StoredResult {
 export type IntakeResult =
   | StoredResult
   | { readonly kind: 'unknown' }
-  | { readonly kind: 'invalid'; readonly error: Error }
+  /** `isLate`: the run of a trigger's cancellation has ended without one. */
+  | { readonly kind: 'invalid'; readonly error: Error; readonly isLate?: true | undefined }
   | { readonly kind: 'reply'; readonly parent: string; readonly reply: EventMessage };
 
 export const STORED_RESULT: StoredResult = { kind: 'stored' };

@@ -1,4 +1,5 @@
 // Judges a message of a `cancelOn` trigger whose run has ended, or may have been replaced by another run.
+import { hasIrreversibleWork } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import { findVersion } from '../define/runnable-workflow.js';
@@ -33,16 +34,23 @@ export async function rejectOutdatedCancellation(
   return { kind: 'invalid', error: wrongStateError(key, problem) };
 }
 
-/** A repeat has no effect. Any other cancellation came too late, which only a dead letter can tell. @throws store errors */
+/** A repeat has no effect. Any other cancellation came too late, which its sender must learn. @throws store errors */
 export async function judgeLateCancellation(key: WorkflowKey, deps: ValidationDependencies): Promise<IntakeResult> {
   const run = await deps.records.runs.readOutline(key);
-  if (run !== undefined && wasCancelled(run)) {
+  const isCancelled = run !== undefined && wasCancelled(run);
+  if (isCancelled) {
     // Under a reusable id, the message may have overtaken the start of the next run.
     const mayBeForNextRun = allowsReuse(idReuseOf(run, deps.versions(key.name)), run.record.status);
     if (!mayBeForNextRun) return { kind: 'stored', isRepeat: true };
   }
   const problem = 'has ended, so the cancellation was not delivered; undo its work by hand if that is still needed';
-  return { kind: 'invalid', error: wrongStateError(key, problem) };
+  return { kind: 'invalid', error: wrongStateError(key, problem), ...(!isCancelled && { isLate: true }) };
+}
+
+/** For a run that has ended after a cancellation was stored. @throws store errors */
+export async function hasEndedDespiteCancellation(key: WorkflowKey, deps: ValidationDependencies): Promise<boolean> {
+  const run = await deps.records.runs.readOutline(key);
+  return run !== undefined && (hasIrreversibleWork(run.journal) || !wasCancelled(run));
 }
 
 /** The code may have caught the cancellation and completed. A timeout does not count. */

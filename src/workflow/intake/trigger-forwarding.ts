@@ -8,8 +8,8 @@ import { ignoreUnreadableData } from '../../core/records/workflow-codec.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import type { DeadLetterPublisher } from '../../runtime/settle/dead-letter-publisher.js';
 import type { ArrivedMessage } from '../../runtime/state/arrived-message.js';
-import { toStoredValue, fromStoredValue } from '../define/plain-value.js';
 import { findVersion, isRunnable, type DeclaredWorkflow } from '../define/runnable-workflow.js';
+import type { WorkflowTrigger } from '../define/triggers.js';
 import type { EventMessage } from '../events/event-message.js';
 import type { Controller } from '../records/controller-record.js';
 import type { ControllerOutline, Controllers } from '../records/controllers.js';
@@ -25,6 +25,8 @@ import {
 import type { CopySummary, ForwardingBacklogs } from './forwarding-backlog.js';
 import { withPublishTime } from './ignored-starts.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
+import { LateEvents } from './late-triggers.js';
+import { fromStoredMessage, toStoredMessage } from './message-copies.js';
 import { isSkip } from './trigger-address.js';
 import { messageIdentityOf, applyCreationHooks, storeTriggerEvents } from './trigger-events.js';
 import { hashOfSchema } from './trigger-schemas.js';
@@ -44,6 +46,8 @@ import {
 export const TRIGGER_IDLE_PASS_MS: number = hours(1);
 const MAX_LISTED_VERSIONS = 1_000;
 const DEAD_LETTER_RETRY_MS = seconds(10);
+/** The topic is in the handler's name, and `onLate` does not change the events of a message. */
+const OPTIONS_OUTSIDE_FINGERPRINT: readonly string[] = ['topic', 'onLate'];
 
 export interface TriggerControllerDependencies extends IntakeDependencies {
   /** Undefined if this worker does not run the handler. */
@@ -64,17 +68,12 @@ export interface TriggerState {
 }
 
 interface MessageCopy extends CopySummary {
-  /** The stored form of a `CopiedMessage`. */
+  /** A result of `toStoredMessage`. */
   readonly message: unknown;
   readonly handler: string;
   readonly publishedMs: number;
   /** The ids that the forwarding worker starts with its own version. */
   readonly startedIds: readonly string[];
-}
-
-interface CopiedMessage {
-  readonly encoded: ArrivedMessage;
-  readonly delivery: Omit<Delivery, 'signal'>;
 }
 
 export interface ForwardingPlan {
@@ -145,9 +144,12 @@ function idFunctionsOf({ versions: [newest] }: AnySubscription): readonly string
 
 /** Covers the options of the newest version's triggers, including the source text of their functions. */
 function fingerprintOf({ versions: [newest] }: AnySubscription): string {
-  return shortHash(
-    newest?.triggers.map(({ topic: _topic, ...options }) => Object.entries(options).map(String).toSorted()),
-  );
+  const describe = (trigger: WorkflowTrigger): string[] =>
+    Object.entries(trigger)
+      .filter(([option]) => !OPTIONS_OUTSIDE_FINGERPRINT.includes(option))
+      .map(String)
+      .toSorted();
+  return shortHash(newest?.triggers.map(describe));
 }
 
 /** @throws store errors */
@@ -209,10 +211,8 @@ export async function forwardMessage(
   ownEvents: readonly EventMessage[] | undefined,
   deps: IntakeDependencies,
 ): Promise<void> {
-  const { signal: _signal, ...delivery } = withPayload(message, undefined);
-  const copied: CopiedMessage = { delivery, encoded };
   const command: MessageCopy = {
-    message: toStoredValue(copied, 'the message'),
+    message: toStoredMessage(message, encoded),
     handler: message.handler,
     key: message.key,
     publishedMs: Math.max(message.publishTimeMs, encoded.deliverAtMs ?? 0),
@@ -281,7 +281,7 @@ async function deadLetterCopy(
   error: Error,
   deps: DeadLetterDependencies,
 ): Promise<boolean> {
-  const { delivery, encoded } = fromStoredValue(message) as CopiedMessage;
+  const { message: delivery, encoded } = fromStoredMessage(message);
   const letters = deps.deadLettersOf(handler);
   const fields = { handler, topic: delivery.topic, messageId: delivery.originId, error };
   deps.logger.error('workflow trigger rejected a message that an older worker had forwarded', fields);
@@ -302,12 +302,13 @@ async function applyCopy(
   const served = copy.isUnread ? upToOwn : [workflow];
   const callbacks = callbackSubscriptionsOf(name, served).find((each) => each.name === copy.handler);
   if (callbacks !== undefined) return applyCopyOfAnswer(workflow, callbacks, copy, deps);
-  const { message, encoded } = readCopy(copy);
+  const { message, encoded } = fromStoredMessage(copy.message);
   const subscription = triggerSubscriptionsOf(upToOwn).find((each) => each.name === copy.handler);
   if (subscription === undefined) return copy.isUnread && new Error(`version ${version} no longer has this trigger`);
+  let decoded: Delivery;
   let versions: readonly VersionEvents[];
   try {
-    const decoded = withPayload(message, await decodeForTrigger(subscription.first, encoded));
+    decoded = withPayload(message, await decodeForTrigger(subscription.first, encoded));
     versions = (await eventsByVersion(subscription, decoded, () => encoded)).map((each) => ({
       ...each,
       events: applyCreationHooks(name, each.events, message, deps),
@@ -319,7 +320,11 @@ async function applyCopy(
     ? await selectEvents(name, versions, [], deps)
     : await selectEventsOfVersion(workflow, versions, copy, deps);
   const events = selected.map((event) => (event.kind === 'start' ? { ...event, version } : event));
-  return storeTriggerEvents(name, withPublishTime(events, copy.publishedMs), message, deps);
+  const late = new LateEvents(name, subscription, decoded, () => encoded, deps);
+  const reason = await storeTriggerEvents(name, withPublishTime(events, copy.publishedMs), message, late, deps);
+  if (reason !== undefined || late.isEmpty) return reason;
+  // Only a handler can carry out an outcome.
+  return new Error('the message came too late for its workflow during a deploy; redrive it to the "onLate" function');
 }
 
 async function applyCopyOfAnswer(
@@ -328,18 +333,13 @@ async function applyCopyOfAnswer(
   copy: MessageCopy,
   deps: IntakeDependencies,
 ): Promise<Error | undefined> {
-  const { message, encoded } = readCopy(copy);
+  const { message, encoded } = fromStoredMessage(copy.message);
   const keyed = await decodeForTrigger(subscription.first, encoded)
     .then((payload) => keyedEventOf(subscription, withPayload(message, payload), () => encoded, copy.publishedMs))
     .catch(toError);
   if (isSkip(keyed)) return undefined;
   if (!('keyIds' in keyed)) return keyed;
   return storeKeyedEvent(name, keyed, copy.isUnread ? undefined : { only: version }, deps);
-}
-
-function readCopy(copy: MessageCopy): { readonly message: Delivery; readonly encoded: ArrivedMessage } {
-  const { delivery, encoded } = fromStoredValue(copy.message) as CopiedMessage;
-  return { message: { ...delivery, signal: new AbortController().signal }, encoded };
 }
 
 /** The forwarding worker has served the runs of its own versions, apart from the cancellations that it does not know. */

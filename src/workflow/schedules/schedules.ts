@@ -213,7 +213,13 @@ function describeSnapshot(key: WorkflowKey, snapshot: ScheduleSnapshot): Schedul
   try {
     const { options, paused, nextMs, queued, lastId, error, isRemoved } = scheduleStateOf(snapshot);
     if (options === undefined) return undefined;
-    const { version: _version, declaredFields: _declaredFields, contextNames: _contextNames, config, ...given } = options;
+    const {
+      version: _version,
+      declaredFields: _declaredFields,
+      contextNames: _contextNames,
+      config,
+      ...given
+    } = options;
     const status = { paused, nextMs, queued: queued.length, lastWorkflowId: lastId, error };
     const source = config && (isRemoved ? { nextMs: undefined, error: REMOVED_ERROR } : { isInConfig: true as const });
     return {

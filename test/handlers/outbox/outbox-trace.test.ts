@@ -94,6 +94,8 @@ it('the error of a propagator is logged, and the outbox message is still added',
     throw new Error('broken propagator');
   };
   propagation.setGlobalPropagator({ inject, extract: (context) => context, fields: () => [] });
+  vi.stubEnv('PULSEWORK_LOG_LEVEL', 'error');
+  onTestFinished(() => void vi.unstubAllEnvs());
   const printed = vi.spyOn(console, 'error').mockImplementation(() => undefined);
   onTestFinished(() => printed.mockRestore());
   const addAndRelay = await relayedOutbox();

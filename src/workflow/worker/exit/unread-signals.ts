@@ -1,11 +1,13 @@
 // Makes dead letters of the signals that a completed or timed-out run has left unread. Their senders were told that it
-// had them.
+// had them. A signal with the copy of a trigger's message takes the same route, and ends in the trigger's `onLate`.
 import { toError } from '../../../core/base/errors.js';
 import { noteOf, type JournalEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
+import type { MessageProperties } from '../../../core/message/properties.js';
 import type { WorkflowChange } from '../../../ports/workflow-store.js';
 import { fromStoredValue, toStoredValue } from '../../define/plain-value.js';
 import type { EventMessage } from '../../events/event-message.js';
 import { toUnreadEvent, type UnreadEvent } from '../../intake/expired-events.js';
+import { triggerCopyOf } from '../../intake/message-copies.js';
 import type { WorkflowRecords } from '../../records/workflow-records.js';
 import { shortHash } from '../../values/run-values.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
@@ -14,7 +16,7 @@ import type { PendingWrite } from '../leased/pending-write.js';
 export interface UnreadSignalDependencies {
   readonly records: WorkflowRecords;
   /** @returns whether the broker has confirmed it */
-  publishExpiredEvent(name: string, event: EventMessage, context: undefined): Promise<boolean>;
+  publishExpiredEvent(name: string, event: EventMessage, context: MessageProperties | undefined): Promise<boolean>;
 }
 
 /** After any other end, somebody has stopped the run or will look at its failure. */
@@ -22,6 +24,15 @@ export function leavesDeadLetters(change: WorkflowChange): boolean {
   return (
     change.status === 'completed' || (change.status === 'cancelled' && change.error?.code === 'WORKFLOW_TIMED_OUT')
   );
+}
+
+/**
+ * A retry receives the signals that the journal notes, so it must not note one that `onLate` may have refunded.
+ * @param returned the signals that go to the event topic
+ */
+export function signalsToNote(unread: readonly UnreadSignal[], returned: readonly UnreadSignal[]): UnreadSignal[] {
+  const answered = new Set(returned.filter(({ triggerCopy }) => triggerCopy !== undefined));
+  return unread.filter((signal) => !answered.has(signal)).map(({ triggerCopy: _triggerCopy, ...signal }) => signal);
 }
 
 /** They are part of the last write, so that a crash cannot lose them. */
@@ -58,14 +69,15 @@ export async function publishLateDeadLetters(
   const readJournal = async (): Promise<readonly JournalEntry[]> =>
     (await deps.records.quiet.runs.read(key).catch(() => undefined))?.journal ?? [];
   const publishing = (await deadLetterEventsFor(lost, leased, readJournal)).map(async (event) => {
-    if (await deps.publishExpiredEvent(key.name, event, undefined)) return;
+    if (await deps.publishExpiredEvent(key.name, event, triggerCopyOf(event)?.properties)) return;
     log.logSignalWithoutDeadLetter(event.eventId, new Error('the event topic did not accept it'));
   });
   await Promise.all(publishing);
 }
 
 /**
- * Returns the events that make dead letters of these signals. A repeat of an earlier signal needs none.
+ * Returns the events that make dead letters of these signals. A repeat of an earlier signal needs none, but only
+ * `onLate` can tell a repeat among its messages.
  * @param readJournal includes the entries that are not written yet
  */
 async function deadLetterEventsFor(
@@ -79,7 +91,7 @@ async function deadLetterEventsFor(
   const seen = new Set(receivedSignalsIn(await readJournal(), names));
   return required.flatMap((signal) => {
     const content = contentOf(signal.name, signal.payload);
-    if (seen.has(content)) return [];
+    if (seen.has(content) && signal.triggerCopy === undefined) return [];
     seen.add(content);
     return toUnreadEvent(lease.record, signal) ?? [];
   });
