@@ -36,6 +36,7 @@ import { shareBenchmark } from './worker/share-benchmark.js';
 import { startBenchmark } from './worker/start-benchmark.js';
 import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { cancelAllBenchmark } from './workflow/cancel-all-benchmark.js';
+import { cancelOnBenchmark } from './workflow/cancel-on-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
 import { longHistoryBenchmark } from './workflow/long-history-benchmark.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
@@ -82,6 +83,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   workflowSleepersBenchmark,
   streamBenchmark,
   cancelAllBenchmark,
+  cancelOnBenchmark,
   longHistoryBenchmark,
   rehearseBenchmark,
   ...scaleBenchmarks,
