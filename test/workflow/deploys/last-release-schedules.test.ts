@@ -20,7 +20,9 @@ it('a worker of the last release gives the ticks their tenant, and keeps it when
   const { workflows } = await addWorker(old);
   const plugins = [{ name: 'tenants', onCreate: () => ({ tenant: 'north' }) }];
   const runtime = await Runtime.start({ transport: embedded({ broker }), clock, handlers: [], plugins });
-  onTestFinished(async () => void (await runtime.close()));
+  onTestFinished(async () => {
+    await runtime.close();
+  });
   const api = await WorkflowClient.connect({ runtime, store, contracts: reportOf(current) });
   const operator = await addClient();
 

@@ -217,9 +217,8 @@ describe.each(ROUTES)('$route', ({ mail, play }) => {
           {
             name: 'fail once after the answer',
             async aroundPublish(request, next) {
-              const result = await next(request);
+              await next(request);
               if (request.topic.endsWith('/mails') && ++calls === 1) throw new Error('the receipt was lost');
-              return result;
             },
           } satisfies Plugin,
         ],
