@@ -17,7 +17,7 @@ import { claimExpiryId, expiryIdOfCancellation } from './expired-events.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import type { IntakeResult } from './intake-result.js';
 import { hasEndedDespiteCancellation } from './late-cancellations.js';
-import { toStoredMessage, type TriggerCopy } from './message-copies.js';
+import { toTriggerCopy, type TriggerCopy } from './message-copies.js';
 import type { LateEventCollector } from './trigger-events.js';
 import { readByVersion, type TriggerSubscription } from './trigger-versions.js';
 
@@ -123,7 +123,7 @@ export class LateEvents implements LateEventCollector {
     const { audience, maxMessageBytes } = this.#deps.outgoing;
     const topic = eventTopicName(this.#name);
     const copy: TriggerCopy = {
-      message: toStoredMessage(this.#message, this.#encoded()),
+      ...toTriggerCopy(this.#message, this.#encoded()),
       properties: audience?.creationHooks?.applyToMessage(topic, undefined, this.#message.properties),
     };
     return jsonBytesOf([event, copy]) <= MAX_SHARE_OF_MESSAGE_LIMIT * maxMessageBytes() ? copy : undefined;

@@ -8,7 +8,7 @@ import { outcomeOfStoreError, storeEvent } from './event-intake.js';
 import { claimExpiryId } from './expired-events.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { LateEvents } from './late-triggers.js';
-import { fromStoredMessage, type TriggerCopy } from './message-copies.js';
+import { fromTriggerCopy, type TriggerCopy } from './message-copies.js';
 import { decodeForTrigger, triggerSubscriptionsOf, withPayload } from './trigger-versions.js';
 
 /** @throws the errors of `onLate` */
@@ -53,7 +53,7 @@ async function findLateEvents(
   copy: TriggerCopy,
   deps: IntakeDependencies,
 ): Promise<LateEvents | undefined> {
-  const { message, encoded } = fromStoredMessage(copy.message);
+  const { message, encoded } = fromTriggerCopy(copy);
   const subscription = triggerSubscriptionsOf(deps.versions(name)).find((each) => each.name === message.handler);
   if (subscription === undefined) return undefined;
   const payload = await decodeForTrigger(subscription.first, encoded);

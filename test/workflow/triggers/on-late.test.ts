@@ -15,6 +15,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { redactText } from '../../../src/core/outcome/redaction.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import {
   Mail,
@@ -383,4 +384,16 @@ it('testRuntime runs the function of a decorated class', async () => {
 it('a trigger rejects an onLate that is not a function, and startOn has no such option', () => {
   expect(() => cancelOn(cancellations, { id: () => 'A', onLate: 'mail' as never })).toThrow(/"onLate"/);
   expect(() => startOn(payments, { id: () => 'A', onLate: sendMail } as never)).toThrow(/"onLate"/);
+});
+
+it('the copy in a dead letter has the payload as text, where `redact` finds it', async () => {
+  const { fleet, send, ship, letters } = await shop(() => poison('no answer'));
+  await fleet.advanceBy(WAIT_MS);
+  await send(cancellations);
+  await ship();
+
+  const [letter] = letters();
+  const shown = redactText(JSON.stringify(letter?.payload), [/\w+@example\.com/]);
+  expect(shown).toContain('[redacted]');
+  expect(shown).not.toContain(Buffer.from(JSON.stringify(REQUEST)).toString('base64'));
 });
