@@ -14,7 +14,7 @@ export interface PlannedBinding {
   readonly forgetFailure?: () => void;
 }
 
-interface Injection {
+export interface Injection {
   readonly name?: PropertyKey | undefined;
   readonly tags?: ReadonlyMap<PropertyKey, unknown>;
 }
@@ -23,8 +23,10 @@ interface Injection {
 type PlanListener = (roots: readonly PlannedBinding[]) => ReadonlySet<unknown>;
 type InstanceListener = (instance: unknown, token: unknown) => void;
 
-interface Binding {
+export interface Binding {
   readonly serviceIdentifier: unknown;
+  /** The constraint of `when` and its relatives. */
+  readonly isSatisfiedBy: unknown;
   readonly scope?: string;
   readonly type?: string;
   readonly implementationType?: new () => object;
@@ -34,14 +36,16 @@ interface Binding {
   cache?: { readonly isRight: boolean; readonly value: unknown };
 }
 
-interface ServiceNode {
+export interface ServiceNode {
+  readonly serviceIdentifier?: unknown;
   readonly bindings?: BindingNode | BindingNode[];
 }
-interface BindingNode {
+export interface BindingNode {
   readonly binding: Binding;
   readonly classMetadata?: {
     readonly constructorArguments: readonly Injection[];
     readonly properties: ReadonlyMap<unknown, Injection>;
+    readonly lifecycle: { readonly preDestroyMethodNames: ReadonlySet<unknown> };
   };
   readonly constructorParams?: readonly (ServiceNode | undefined)[];
   readonly propertyParams?: ReadonlyMap<unknown, ServiceNode>;
@@ -49,12 +53,29 @@ interface BindingNode {
   readonly redirection?: ServiceNode;
   readonly redirections?: BindingNode[];
 }
+export interface InjectedService {
+  readonly service: ServiceNode | undefined;
+  readonly injectedAs: Injection | undefined;
+}
 type PlanHandler = (options: unknown, plan: { readonly tree: { readonly root: ServiceNode } }) => void;
 interface PluginApi {
   onPlan(handler: PlanHandler): void;
 }
+/** The services of a container, which Inversify passes to a plugin. Their lookups include the container's ancestors. */
+export interface ContainerServices {
+  readonly bindingService: { get(token: unknown): Iterable<Binding> | undefined };
+  readonly activationService: { get(token: unknown): Iterable<unknown> | undefined };
+  readonly deactivationService: { get(token: unknown): Iterable<unknown> | undefined };
+  /** Holds its subscribers weakly. */
+  readonly planResultCacheService: PlanCacheSubscriber & { subscribe(subscriber: PlanCacheSubscriber): void };
+}
+export interface PlanCacheSubscriber {
+  clearCache(): void;
+  invalidateServiceBinding(): void;
+}
+type RootListener = (root: ServiceNode, services: ContainerServices) => void;
 interface PluginHost {
-  register(plugin: new () => object): void;
+  register(plugin: new (container: never, services: never) => object): void;
   onActivation(token: unknown, handler: (context: unknown, instance: unknown) => unknown): void;
 }
 
@@ -90,45 +111,109 @@ export function observeResolutions(
       onInstance(instance, token);
       return instance;
     });
-  const handler: PlanHandler = (_, { tree }) => {
-    for (const token of onPlan(plannedBindingsOfService(tree.root))) observe(token);
-  };
-  container.register(PlanPlugin.bind(undefined, handler));
+  observePlans(container, (root) => {
+    for (const token of onPlan(plannedBindingsOfService(root))) observe(token);
+  });
 }
 
-/** All containers share this class, because defining one for each message is slow. Inversify constructs it, so bind its handler. */
+/** Passes each new plan to `listener`, in Inversify's own form. An error from `listener` cancels the resolution. */
+export function observePlans(container: PluginHost, listener: RootListener): void {
+  container.register(PlanPlugin.bind(undefined, listener));
+}
+
+/**
+ * Drops the plans of `container` and its descendants when a binding changes. Inversify would update them with the bindings
+ * of the container that changed, so that binding a service that injects `DELIVERY` would throw.
+ */
+export function dropPlansOnRebind(container: PluginHost): void {
+  container.register(PlanDroppingPlugin);
+}
+
+class PlanDroppingPlugin {
+  readonly [INVERSIFY_PLUGIN_SYMBOL] = true;
+  readonly #services: ContainerServices;
+
+  constructor(_container: unknown, services: ContainerServices) {
+    this.#services = services;
+  }
+
+  /** A subscriber could not do this, because Inversify's list of subscribers breaks if it is iterated twice at once. */
+  load(): void {
+    const planCache = this.#services.planResultCacheService;
+    planCache.invalidateServiceBinding = () => planCache.clearCache();
+  }
+}
+
+/** All containers share this class, because defining one for each message is slow. Inversify constructs it, so bind its listener. */
 class PlanPlugin {
   readonly [INVERSIFY_PLUGIN_SYMBOL] = true;
-  readonly #handler: PlanHandler;
+  readonly #listener: RootListener;
+  readonly #services: ContainerServices;
 
-  constructor(handler: PlanHandler) {
-    this.#handler = handler;
+  constructor(listener: RootListener, _container: unknown, services: ContainerServices) {
+    this.#listener = listener;
+    this.#services = services;
   }
 
   load(api: PluginApi): void {
-    api.onPlan(this.#handler);
+    api.onPlan((_, { tree }) => this.#listener(tree.root, this.#services));
   }
 }
 
+export function bindingNodesOf(service: ServiceNode | undefined): readonly BindingNode[] {
+  return [service?.bindings ?? []].flat();
+}
+
+/** @param injectedAs how `node` itself is injected, which an alias passes on. */
+export function dependenciesOf(node: BindingNode, injectedAs: Injection | undefined): readonly InjectedService[] {
+  const { binding, classMetadata, constructorParams = [], propertyParams = [], params = [] } = node;
+  const aliased = [node.redirection, node.redirections && { bindings: node.redirections }];
+  return [
+    ...constructorParams.map((service, at) => ({ service, injectedAs: classMetadata?.constructorArguments[at] })),
+    ...[...propertyParams].map(([key, service]) => ({ service, injectedAs: classMetadata?.properties.get(key) })),
+    ...params.map((service, at) => ({ service, injectedAs: binding.metadata?.arguments[at] })),
+    ...aliased.map((service) => ({ service, injectedAs })),
+  ];
+}
+
 function plannedBindingsOfService(service: ServiceNode | undefined, injectedAs?: Injection): PlannedBinding[] {
-  return [service?.bindings ?? []].flat().map((node) => {
-    const { binding, constructorParams = [], propertyParams, params = [], redirection, redirections = [] } = node;
-    const dependencies = [
-      ...constructorParams.map((each, at) =>
-        plannedBindingsOfService(each, node.classMetadata?.constructorArguments[at]),
-      ),
-      ...[...(propertyParams ?? [])].map(([key, each]) =>
-        plannedBindingsOfService(each, node.classMetadata?.properties.get(key)),
-      ),
-      ...params.map((each, at) => plannedBindingsOfService(each, binding.metadata?.arguments[at])),
-      ...[redirection, { bindings: redirections }].map((each) => plannedBindingsOfService(each, injectedAs)),
-    ];
+  return bindingNodesOf(service).map((node) => {
+    const dependencies = dependenciesOf(node, injectedAs).flatMap((each) =>
+      plannedBindingsOfService(each.service, each.injectedAs),
+    );
     return {
-      ...toPlannedBinding(binding, dependencies.flat()),
+      ...toPlannedBinding(node.binding, dependencies),
       injectedAs,
-      forgetFailure: () => forgetFailure(binding),
+      forgetFailure: () => forgetFailure(node.binding),
     };
   });
+}
+
+/** Inversify would answer every later resolution of a failed singleton with the same error. */
+export function forgetFailures(roots: readonly PlannedBinding[]): void {
+  for (const binding of splitOwnAndSharedBindings(roots).shared) binding.forgetFailure?.();
+}
+
+/** The request-scoped services that no singleton holds. */
+export function disposableTokens(roots: readonly PlannedBinding[]): ReadonlySet<unknown> {
+  const { own, shared } = splitOwnAndSharedBindings(roots);
+  const tokens = new Set(own.filter(({ scope }) => scope === 'Request').map(({ token }) => token));
+  for (const { token } of shared) tokens.delete(token);
+  return tokens;
+}
+
+/** Separates singletons and their dependencies from the bindings that each resolution creates. */
+export function splitOwnAndSharedBindings(
+  roots: readonly PlannedBinding[],
+): Record<'own' | 'shared', PlannedBinding[]> {
+  const parts: Record<'own' | 'shared', PlannedBinding[]> = { own: [], shared: [] };
+  const visit = (binding: PlannedBinding, above: 'own' | 'shared'): void => {
+    const part = binding.scope === 'Singleton' ? 'shared' : above;
+    parts[part].push(binding);
+    for (const dependency of binding.dependencies) visit(dependency, part);
+  };
+  for (const root of roots) visit(root, 'own');
+  return parts;
 }
 
 function forgetFailure(binding: Binding): void {
