@@ -19,18 +19,18 @@ export interface TransactionalOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Commits the outcomes that are ready at the same time in one transaction, which is many times faster. No outcome
-   * waits for others to arrive. An abort can run the handler again for the whole group, without counting as an attempt.
-   * Outgoing messages are batched by key, unless their topic's `producer` sets `batching`, `chunking`, `producerName`
-   * or an exclusive `accessMode`. A group holds up to 250 outgoing messages and 1 MiB, and with `ordering` one message
-   * per key. Grouping needs `concurrency` above 1.
-   * @default false
+   * waits for others to arrive. An abort or a crash can run the handler again for the whole group, without counting as
+   * an attempt. A group holds up to 250 outgoing messages and 1 MiB, and with `ordering` one message per partition.
+   * With `false`, each input has its own transaction, and `concurrency` limits the inputs in open transactions. The
+   * option has no effect with `batch`, or with a `concurrency` of 1.
+   * @default true
    */
   readonly group?: boolean | undefined;
 }
 
 export const TRANSACTIONAL_OPTIONS = {
   timeoutMs: option.durationMs({ minMs: 1, default: seconds(10) }),
-  group: option.boolean({ default: false }),
+  group: option.boolean({ default: true }),
 } satisfies OptionTable<TransactionalOptions>;
 
 export const DEFAULT_TRANSACTIONAL_OPTIONS = defaultsOf(TRANSACTIONAL_OPTIONS);

@@ -4,7 +4,7 @@ import { formatDuration } from '../../core/base/format-duration.js';
 import { supportsIndividualRedelivery } from '../../core/message/subscription-spec.js';
 import type { CrashConsequence, ExplanationSettings, WaitExplanation } from './explanation-types.js';
 import { rerunsInBatches } from '../invoke/crash-reruns.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
+import { groupsTransactions, type HandlerPlan } from '../plan/handler-plan.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 
 export function crashConsequences(
@@ -75,11 +75,12 @@ function describeCrashDuringHandler(plan: HandlerPlan, recordsAttempts: boolean)
     : 'the message is retried without counting the crash, so a message that crashes the worker causes a crash loop';
 }
 
-function outgoingMessagesConsequence({ publishes, transactional, idempotent, effects }: HandlerPlan): CrashConsequence {
+function outgoingMessagesConsequence(plan: HandlerPlan): CrashConsequence {
+  const { publishes, transactional, idempotent, effects } = plan;
   if (transactional !== undefined) {
     const stage = 'during the transaction';
     const limit = formatDuration(transactional.timeoutMs);
-    const retried = transactional.group ? 'every message of its group' : 'the message';
+    const retried = describeTransactionInputs(plan);
     return {
       stage,
       consequence: `the transaction is atomic; if it did not commit, ${retried} is retried when the transaction times out, after ${limit}`,
@@ -131,4 +132,9 @@ function finalFailureConsequence({ deadLetter, keyBlocks }: HandlerPlan): CrashC
     case 'block':
       return { stage: 'while it is blocked', consequence: 'the message is redelivered' };
   }
+}
+
+function describeTransactionInputs(plan: HandlerPlan): string {
+  if (plan.batch !== undefined) return 'every message of its batch';
+  return groupsTransactions(plan) ? 'every message of its group' : 'the message';
 }

@@ -12,7 +12,7 @@ import { crashConsequences } from './crash-consequences.js';
 import { explainRules } from './error-rules.js';
 import { formatExplanation } from './explanation-text.js';
 import type { Plugin } from '../../ports/plugin.js';
-import type { HandlerPlan } from '../plan/handler-plan.js';
+import { groupsTransactions, type HandlerPlan } from '../plan/handler-plan.js';
 import { classifyNonPersistentTopics } from '../state/non-persistent-messages.js';
 import { explainRouting } from './routing.js';
 import { topologyOf } from './topology.js';
@@ -56,7 +56,7 @@ export function explainHandler(
     ordering: plan.ordering,
     orderingPromise: describeOrderingGuarantee(plan),
     transactionTimeoutMs: plan.transactional?.timeoutMs,
-    ...(plan.transactional?.group === true && { groupsTransactions: true }),
+    ...(groupsTransactions(plan) && { groupsTransactions: true }),
     errorRules: [...plan.onError, ...plan.sharedErrorRules].map(({ errorClass }) => errorClass.name),
     outageRules: plan.outage.map(({ dependency, errors }) => ({ dependency, errors: errors.map(({ name }) => name) })),
     ...(rules.length > 0 && { rules }),

@@ -1,5 +1,5 @@
-// Decides which outcomes share a transaction under `transactional: { group: true }`. No timer is involved: a transaction
-// begins as soon as an outcome is ready, and takes the outcomes that are waiting when the coordinator has opened it.
+// Decides which outcomes share a transaction. No timer is involved: a transaction begins as soon as an outcome is
+// ready, and takes the outcomes that are waiting when the coordinator has opened it.
 import { formatMessageId } from '../../core/message/message-id.js';
 import { afterMicrotasks } from '../../system/after-microtasks.js';
 import type { DeliveryRecord } from '../state/delivery-record.js';

@@ -73,7 +73,7 @@ const statelessHandlers = [
   }),
   defineHandler({
     ...onInputs('commit'),
-    transactional: values.group === true ? { group: true } : true,
+    transactional: { group: values.group === true },
     handle: ({ payload: { n } }) => success(result('committed', n)),
   }),
   defineHandler({

@@ -15,7 +15,7 @@ class Copier {
   @Subscribe(input, {
     type: 'key-shared',
     ordering: isTransactional ? 'none' : 'key',
-    transactional: isTransactional && { group: true },
+    transactional: isTransactional,
   })
   copy({ payload, attempt, originId }: Delivery<Numbered>): Outcome {
     if (payload.n % 5 === 0 && attempt === 1) return retryAfter(800, 'every fifth message fails once');

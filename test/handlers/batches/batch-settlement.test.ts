@@ -170,23 +170,29 @@ it('a transaction keeps the order of a key whose messages use different producer
   expect(await output()).toEqual(['0', '1', '2']);
 });
 
-it('a transactional Key_Shared handler suggests groups once if it has a backlog', async () => {
-  for (let n = 0; n < 450; n++) await world.publish('jobs', n);
-  await world.clock.advanceBy(minutes(1));
-  await world.start({
-    handlers: [
-      defineHandler({
-        name: 'h',
-        source: 'jobs',
-        subscription: 's',
-        type: 'key-shared',
-        ordering: 'none',
-        transactional: true,
-        handle: () => success(out.message('a')),
-      }),
-    ],
-  });
-  await world.clock.advanceBy(minutes(1));
+it.each([
+  { transactional: { group: false }, hints: [{ level: 'info' }] },
+  { transactional: true, hints: [] },
+])(
+  'a backlog suggests groups once, and only to a handler without them: $transactional',
+  async ({ transactional, hints }) => {
+    for (let n = 0; n < 450; n++) await world.publish('jobs', n);
+    await world.clock.advanceBy(minutes(1));
+    await world.start({
+      handlers: [
+        defineHandler({
+          name: 'h',
+          source: 'jobs',
+          subscription: 's',
+          type: 'key-shared',
+          ordering: 'none',
+          transactional,
+          handle: () => success(out.message('a')),
+        }),
+      ],
+    });
+    await world.clock.advanceBy(minutes(1));
 
-  expect(world.log.filter(({ message }) => message.includes('group: true'))).toMatchObject([{ level: 'info' }]);
-});
+    expect(world.log.filter(({ message }) => message.includes('has a backlog'))).toMatchObject(hints);
+  },
+);

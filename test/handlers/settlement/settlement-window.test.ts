@@ -319,9 +319,9 @@ describe("a handler's outgoing messages that await the broker's confirmation", (
     expect(pauses).toMatchObject([{ fields: { reason: 'outage', dependenciesDown: ['output topic'] } }]);
   });
 
-  it('are published in at most `concurrency` transactions at a time', async () => {
+  it('are published in at most `concurrency` transactions at a time without `group`', async () => {
     const worker = await new Worker().send(40);
-    await worker.start(forward, { transactional: true, concurrency: 4 });
+    await worker.start(forward, { transactional: { group: false }, concurrency: 4 });
     await worker.clock.advanceBy(seconds(5));
     expect([worker.mostPublishing, worker.backlog()]).toEqual([4, 0]);
   });

@@ -68,6 +68,53 @@ test(
   },
 );
 
+test.for([
+  { limit: 'broker', bytes: 6_000_000 },
+  { limit: 'topic', bytes: 20_000 },
+])(
+  'an output above the size limit of the $limit uses no attempt of its group',
+  LIMIT,
+  async ({ limit, bytes }, { broker }) => {
+    const input = topic<number>(`sized-${limit}`);
+    const output = topic(`sized-output-${limit}`);
+    const numbers = Array.from({ length: 40 }, (_, n) => n);
+    const tooLarge = 20;
+    await broker.admin.createSubscription(input.name, 's');
+    await broker.admin.createSubscription(output.name, 'reader');
+    const client = closedAfterTest(new WireClient({ serviceUrl: broker.serviceUrl }));
+    if (limit === 'topic') {
+      await broker.admin.call('POST', `/persistent/public/default/${output.name}/maxMessageSize`, bytes / 2);
+      const probe = await client.publisher(output.name, { batching: false });
+      const publishLarge = async (): Promise<void> => {
+        const transaction = await client.newTransaction();
+        await probe.publish(message('x'.repeat(bytes)), undefined, { transaction }).finally(() => transaction.abort());
+      };
+      await expect.poll(() => publishLarge().catch(() => 'rejected'), WAIT).toBe('rejected');
+    }
+    const publisher = await client.publisher(input.name, { batching: false });
+    await Promise.all(numbers.map((n) => publisher.publish(message(String(n)))));
+    const attempts = new Set<number>();
+    const handler = defineHandler({
+      name: 'h',
+      source: input,
+      subscription: 's',
+      transactional,
+      handle: ({ payload, attempt }) => {
+        if (payload === tooLarge) return success(output.message('x'.repeat(bytes)));
+        attempts.add(attempt);
+        return success(output.message(payload, { key: `key-${payload}` }));
+      },
+    });
+    const transport = wire({ serviceUrl: broker.serviceUrl });
+    closedAfterTest(await Runtime.start({ transport, logger, handlers: [handler] }));
+    await expect.poll(async () => (await broker.admin.stats(input.name)).subscriptions['s']?.msgBacklog, WAIT).toBe(0);
+
+    const results = (await committed(broker, output.name)).map(Number).toSorted((a, b) => a - b);
+    expect(results).toEqual(numbers.filter((n) => n !== tooLarge));
+    expect([...attempts]).toEqual([1]);
+  },
+);
+
 test.for([false, true])(
   'a second worker does not republish the output of a batched message whose transaction the first worker committed (topic unload: %s)',
   LIMIT,

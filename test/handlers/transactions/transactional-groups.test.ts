@@ -1,4 +1,4 @@
-// `transactional: { group: true }` on the embedded broker's real transactions, with faults that target single messages.
+// Grouped transactions on the embedded broker's real transactions, with faults that target single messages.
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
@@ -42,7 +42,7 @@ interface Faults {
 
 const jobs = topic<number>('jobs');
 const out = topic('out');
-const GROUPED = { name: 'h', source: jobs, subscription: 's', transactional: { group: true } };
+const GROUPED = { name: 'h', source: jobs, subscription: 's', transactional: true };
 const BAD = 3;
 
 let world: World;
@@ -173,18 +173,64 @@ describe('a transaction shared by several input messages', () => {
     expect(Math.max(...groupSizes.slice(-3))).toBeLessThanOrEqual(16);
   });
 
-  it('enables producer batching, unless the topic disables it, uses chunking or names its producer', async () => {
-    const topics = [
-      topic('compressed', { producer: { compression: 'zlib' } }),
-      topic('unbatched', { producer: { batching: false } }),
-      topic('chunked', { producer: { chunking: true } }),
-      topic('named', { producer: { producerName: 'only' } }),
-    ];
-    await publish(1);
-    await start(() => success(out.message(0), ...topics.map((each) => each.message(0))));
-    expect(Object.fromEntries([...producers].map(([name, request]) => [name, request?.batching]))).toEqual({
-      ...{ out: true, compressed: true, unbatched: false, chunked: undefined, named: undefined },
+  it.each([true, { group: true }])('batches only the topics that ask for it, with %j', async (transactional) => {
+    const batched = topic('batched', { producer: { batching: true } });
+    await publish(10);
+    await start(() => success(out.message(0), batched.message(0)), { transactional });
+    expect(groupSizes).toEqual([10]);
+    expect(producers.get('out')?.batching).toBeUndefined();
+    expect(producers.get('batched')?.batching).toBe(true);
+  });
+
+  it('does not batch the outputs of a batch handler', async () => {
+    await publish(10);
+    const handler = defineHandler({
+      ...GROUPED,
+      transactional: { group: true },
+      batch: { maxMessages: 10 },
+      handle: (all) => outcomeOfEach(all, echo),
     });
+    await world.start({ handlers: [handler], transport: faultyTransport() });
+    await world.clock.advanceBy(0);
+    expect(groupSizes).toEqual([10]);
+    expect(producers.get('out')?.batching).toBeUndefined();
+  });
+
+  it.each<HandlerOptions>([{ transactional: { group: false } }, { concurrency: 1 }])(
+    'is not used with %j',
+    async (options) => {
+      await publish(4);
+      await start(echo, options);
+      expect(groupSizes).toEqual([1, 1, 1, 1]);
+    },
+  );
+
+  it('does not make a later message wait for its slow commit', async () => {
+    faults.commit = () => delay(500);
+    await start();
+    await world.publish('jobs', 1);
+    await world.clock.advanceBy(100);
+    await world.publish('jobs', 2);
+    await world.clock.advanceBy(500);
+    expect(groupSizes).toEqual([1, 1]);
+  });
+
+  it('uses no attempt on a broker that stores too few entries for a full group within the timeout', async () => {
+    let lastWrite = Promise.resolve();
+    let writeMs = 0;
+    faults.publish = () => (lastWrite = lastWrite.then(() => delay(writeMs)));
+    faults.commit = () => {
+      // The groups have reached their full size by then.
+      if (groupSizes.length >= 12) writeMs = 50;
+      return delay(10);
+    };
+    await publish(3_000);
+    await start();
+    await world.clock.advanceBy(seconds(900));
+
+    expect(Math.max(...groupSizes)).toBeGreaterThan(100);
+    expect(await sortedOutputs()).toEqual(range(3_000));
+    expect(new Set(runs)).toEqual(new Set(firstAttempts(range(3_000))));
   });
 
   it('commits all messages of one batch handler call together', async () => {
@@ -240,7 +286,7 @@ describe('a transaction shared by several input messages', () => {
   it('publishes the outputs of a decorated handler class in the test kit, and explain() mentions the grouping', async () => {
     @Handler({ subscription: 's' })
     class Echo {
-      @Subscribe(jobs, { transactional: { group: true } })
+      @Subscribe(jobs, { transactional: true })
       echo(delivery: Delivery<number>): Outcome {
         return echo(delivery);
       }
@@ -358,7 +404,7 @@ describe('the healthy messages in a transaction shared by several input messages
   });
 });
 
-it.each([true, { group: true }])(
+it.each([true, { group: false }])(
   "with transactional %j, a message whose transaction aborted reruns before its partition's next message, however the redelivery is timed",
   async (transactional) => {
     await start(echo, { type: 'failover', ordering: 'partition', transactional });

@@ -4,7 +4,7 @@ import { World } from '../../support/fixtures/runtime-world.js';
 
 it.each([
   { type: 'key-shared', transactional: true },
-  { type: 'key-shared', transactional: { group: true } },
+  { type: 'key-shared', transactional: { group: false } },
   { type: 'failover', transactional: true },
 ] as const)('a handler with key order does not start with %j', async (options) => {
   const common = { name: 'h', source: 'in', subscription: 's', ordering: 'key' } as const;

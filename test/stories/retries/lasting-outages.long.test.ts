@@ -152,7 +152,7 @@ it.each(HANDLER_EVENTS)('"idempotent" keeps a failed transaction from charging a
   const read: string[] = [];
   const fleet = await startFleet(
     billing(({ payload }) => (charged.push(payload), success(receipts.message(payload))), {
-      transactional: { group: true },
+      transactional: true,
       idempotent: once(),
     }),
   );

@@ -71,7 +71,7 @@ it('effects commit once more for each replay with "again", and not without it', 
   }
 });
 
-it.each<HandlerOptions>([{}, { transactional: true }, { transactional: { group: true } }, { retryTopic: true }])(
+it.each<HandlerOptions>([{}, { transactional: true }, { transactional: { group: false } }, { retryTopic: true }])(
   'the outputs of a replay get new ids only with "again", with %j',
   async (options) => {
     const fleet = await startFleet(billing(({ payload }) => success(receipts.message(payload)), options));

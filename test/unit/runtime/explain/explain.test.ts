@@ -285,7 +285,7 @@ describe('the explain() report of handler configuration', () => {
 
   it('describes a transactional handler and what a crash does to its transaction', () => {
     const [handler] = explain([
-      worker({ publishes: [topic('done')], transactional: { timeoutMs: seconds(5) } }),
+      worker({ publishes: [topic('done')], transactional: { timeoutMs: seconds(5), group: false } }),
     ]).handlers;
 
     expect(handler?.transactionTimeoutMs).toBe(5_000);
@@ -296,6 +296,20 @@ describe('the explain() report of handler configuration', () => {
         'the transaction is atomic; if it did not commit, the message is retried when the transaction times out, after 5 s',
     });
   });
+
+  it.each([
+    { options: {}, groups: true, retried: 'every message of its group' },
+    { options: { concurrency: 1 }, groups: undefined, retried: 'the message' },
+    { options: { type: 'failover' }, groups: undefined, retried: 'the message' },
+  ] as const)(
+    'says whether a transactional handler with $options groups its commits',
+    ({ options, groups, retried }) => {
+      const handler = explained({ ...options, transactional: true });
+
+      expect(handler.groupsTransactions).toBe(groups);
+      expect(handler.text).toContain(`if it did not commit, ${retried} is retried`);
+    },
+  );
 
   it('says that a crash resets the attempt count of a transactional handler', () => {
     expect(explained({ transactional: true }).crashes.at(-1)).toEqual({
