@@ -30,7 +30,7 @@ import { dashboardBenchmarks } from './worker/dashboard-benchmark.js';
 import { latencyBenchmarks } from './worker/latency-benchmark.js';
 import { memoryBenchmark } from './worker/memory-benchmark.js';
 import { projectBenchmarks } from './worker/project-benchmark.js';
-import { publishBenchmark } from './worker/publish-benchmark.js';
+import { publishBenchmarks } from './worker/publish-benchmark.js';
 import { segmentsBenchmark } from './worker/segments-benchmark.js';
 import { shareBenchmark } from './worker/share-benchmark.js';
 import { startBenchmark } from './worker/start-benchmark.js';
@@ -54,7 +54,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   shareBenchmark,
   startBenchmark,
   segmentsBenchmark,
-  publishBenchmark,
+  ...publishBenchmarks,
   ...latencyBenchmarks,
   memoryBenchmark,
   runtimeBenchmark,

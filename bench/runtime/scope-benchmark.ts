@@ -1,4 +1,4 @@
-// What an Inversify scope for each message costs, beside the same handler class as a singleton.
+// What an Inversify scope for each message costs, beside a hand-written scope and beside a singleton.
 import { Container, inject, injectable } from 'inversify';
 import type { Delivery, Outcome, PayloadOf } from '../../src/index.js';
 import { loadDecorators, loadEntryPoint, onBothBuilds, type Build } from '../harness/builds.js';
@@ -6,15 +6,20 @@ import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { HandlerWork, MESSAGES, SUBSCRIPTION, TOPIC_NAME, backlogOf, orders } from '../harness/workload.js';
 import { silentLogger } from './runtime-benchmark.js';
 
-type Scope = 'singleton' | 'request';
+/** A hand-written scope asks one container for the class in each call. A dynamic one has a `toDynamicValue` service. */
+type Scope = 'singleton' | 'hand-written' | 'request' | 'dynamic';
+
+const BASELINE = 'hand-written scope';
 
 export const scopeBenchmark: Benchmark = {
   name: 'scope',
   processes: 3,
   rounds: 3,
   variants: [
-    variant('singleton', 'this build'),
-    ...onBothBuilds((build) => ({ ...variant('request', build), baseline: 'singleton scope', lessBaseline: true })),
+    variant('hand-written', 'this build'),
+    ...onBothBuilds((build) => ({ ...variant('request', build), baseline: BASELINE })),
+    { ...variant('dynamic', 'this build'), baseline: BASELINE },
+    { ...variant('singleton', 'this build'), baseline: BASELINE },
   ],
 };
 
@@ -25,9 +30,10 @@ function variant(scope: Scope, build: Build): Variant {
 
 /** The classes are created once, as in a program, because V8 would compile new ones again. */
 async function setUp(scope: Scope, build: Build): Promise<() => Promise<Measurement>> {
-  const { Runtime, success, topic } = await loadEntryPoint('index', build);
+  const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
   const { Handler, Subscribe } = await loadDecorators('index', build);
   const { inversifyResolver } = await loadDecorators('inversify', build);
+  const source = topic(TOPIC_NAME, { payload: orders.schema });
 
   @injectable()
   class Session {
@@ -38,23 +44,38 @@ async function setUp(scope: Scope, build: Build): Promise<() => Promise<Measurem
   class Billing {
     constructor(@inject(Session) private readonly session: Session) {}
 
-    @Subscribe(topic(TOPIC_NAME, { payload: orders.schema }))
+    @Subscribe(source)
     async charge({ payload }: Delivery<PayloadOf<typeof orders>>): Promise<Outcome> {
       await this.session.work.run(payload);
       return success();
     }
   }
 
+  const scopeByHand = (container: Container) => {
+    container.bind(Billing).toSelf();
+    return defineHandler({
+      name: 'billing',
+      source,
+      subscription: SUBSCRIPTION,
+      handle: async (delivery) => (await container.getAsync(Billing)).charge(delivery),
+    });
+  };
+
   return async () => {
     const transport = await backlogOf(MESSAGES);
     const work = new HandlerWork(1);
     const container = new Container();
     container.bind(HandlerWork).toConstantValue(work);
-    const session = container.bind(Session).toSelf();
-    if (scope === 'request') session.inRequestScope();
-    else session.inSingletonScope();
+    if (scope === 'dynamic')
+      container
+        .bind(Session)
+        .toDynamicValue(() => new Session(work))
+        .inRequestScope();
+    else if (scope === 'singleton') container.bind(Session).toSelf().inSingletonScope();
+    else container.bind(Session).toSelf().inRequestScope();
+    const handler = scope === 'hand-written' ? scopeByHand(container) : Billing;
     const resolve = inversifyResolver(container);
-    const runtime = await Runtime.start({ transport, handlers: [Billing], resolve, logger: silentLogger });
+    const runtime = await Runtime.start({ transport, handlers: [handler], resolve, logger: silentLogger });
     const measurement = await work.measured(transport);
     await runtime.drain();
     return measurement;

@@ -2,7 +2,7 @@
 import { Runtime, defineHandler, success, topic, type HandlerOptions } from '../../src/index.js';
 import { silentLogger } from './runtime-benchmark.js';
 import { Stopwatch } from '../harness/stopwatch.js';
-import type { Benchmark, Measurement } from '../harness/variant.js';
+import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { SUBSCRIPTION, TOPIC_NAME, backlogOf } from '../harness/workload.js';
 
 const IN_FLIGHT = 64;
@@ -14,17 +14,29 @@ export const transactionalBenchmark: Benchmark = {
   name: 'transactional',
   processes: 2,
   rounds: 5,
-  variants: [
-    { name: 'plain', warmUpRounds: 3, measure: () => measure({}) },
-    { name: 'transactional', warmUpRounds: 3, baseline: 'plain', measure: () => measure({ transactional: true }) },
-  ],
+  variants: [false, true].flatMap(variantsOf),
 };
 
+function variantsOf(isKeyed: boolean): readonly Variant[] {
+  const variant = (name: string, options: Options): Variant => ({
+    name: isKeyed ? `${name}, keyed` : name,
+    warmUpRounds: 3,
+    measure: () => measure(options, isKeyed),
+  });
+  const plain = variant('plain', {});
+  return [
+    plain,
+    { ...variant('transactional', { transactional: true }), baseline: plain.name },
+    { ...variant('group: false', { transactional: { group: false } }), baseline: plain.name },
+  ];
+}
+
 /** From the first run to the last settlement. */
-async function measure(options: Options): Promise<Measurement> {
+async function measure(options: Options, isKeyed: boolean): Promise<Measurement> {
   const transport = await backlogOf(MESSAGES);
   const stopwatch = new Stopwatch();
   let begun = false;
+  let published = 0;
   let settled = 0;
   let allSettled!: () => void;
   const last = new Promise<void>((resolve) => (allSettled = resolve));
@@ -39,7 +51,8 @@ async function measure(options: Options): Promise<Measurement> {
     handle: () => {
       if (!begun) stopwatch.restart();
       begun = true;
-      return success(receipts.message('paid'));
+      published++;
+      return success(receipts.message('paid', { key: isKeyed ? `key-${published}` : undefined }));
     },
   });
   const onSettled = (): void => {

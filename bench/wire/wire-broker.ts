@@ -2,11 +2,14 @@
 // processes of the variants through the environment: these run compiled code in another folder.
 import { fileURLToPath } from 'node:url';
 import type * as Artifacts from '../../test/support/servers/real-pulsar/artifacts.js';
+import type * as Cluster from '../../test/support/servers/real-pulsar/cluster/pulsar-cluster.js';
+import type * as Versions from '../../test/support/servers/real-pulsar/cluster/versions.js';
 import type * as RealPulsar from '../../test/support/servers/real-pulsar/real-pulsar.js';
 
 const SUPPORT = '../../test/support/servers/real-pulsar';
 /** The broker of the tests has 192: gigabytes of messages in a few minutes end it. */
 const BROKER_MEMORY_MB = 1_024;
+const BATCH_INDEX_ACKS = { acknowledgmentAtBatchIndexLevelEnabled: true };
 
 let javaPrepared: Promise<string | undefined> | undefined;
 
@@ -19,11 +22,11 @@ export async function prepareBroker(): Promise<string | undefined> {
 
 /**
  * Like `prepareBroker`, for a broker with transactions and batch index acknowledgement. Set
- * `PULSEWORK_BENCH_TRANSACTIONS_URL` to use an existing one.
+ * `PULSEWORK_BENCH_TRANSACTIONS_URL` to use an existing one, or `PULSEWORK_BENCH_TRANSACTIONS_PULSAR` to choose its version.
  */
 export async function prepareTransactionalBroker(): Promise<string | undefined> {
   const missing = await (javaPrepared ??= prepareJava());
-  if (missing === undefined) process.env['PULSEWORK_BENCH_TRANSACTIONS_URL'] ??= await ownBroker(true);
+  if (missing === undefined) process.env['PULSEWORK_BENCH_TRANSACTIONS_URL'] ??= await ownTransactionalBroker();
   return missing;
 }
 
@@ -40,8 +43,22 @@ async function prepareJava(): Promise<string | undefined> {
 async function ownBroker(transactions = false): Promise<string> {
   const { startPulsar } = (await import(`${SUPPORT}/real-pulsar.js`)) as typeof RealPulsar;
   console.error(transactions ? 'starting a broker with transactions' : 'starting a broker');
-  const settings = transactions ? { acknowledgmentAtBatchIndexLevelEnabled: true } : {};
+  const settings = transactions ? BATCH_INDEX_ACKS : {};
   return (await startPulsar({ memoryMb: BROKER_MEMORY_MB, proxies: 0, transactions, settings })).serviceUrl;
+}
+
+/** Only the cluster runs other versions. It ends with this process too. */
+async function ownTransactionalBroker(): Promise<string> {
+  const chosen = process.env['PULSEWORK_BENCH_TRANSACTIONS_PULSAR'];
+  if (chosen === undefined) return ownBroker(true);
+  const { PULSAR_VERSIONS } = (await import(`${SUPPORT}/cluster/versions.js`)) as typeof Versions;
+  const { PulsarCluster } = (await import(`${SUPPORT}/cluster/pulsar-cluster.js`)) as typeof Cluster;
+  const version = PULSAR_VERSIONS.find((each) => each === chosen);
+  if (version === undefined) {
+    throw new RangeError(`PULSEWORK_BENCH_TRANSACTIONS_PULSAR must be one of ${PULSAR_VERSIONS.join(', ')}`);
+  }
+  console.error(`starting Pulsar ${version} with transactions`);
+  return (await PulsarCluster.start(version, 1, BATCH_INDEX_ACKS)).serviceUrl;
 }
 
 export function requiredVariable(name: string): string {

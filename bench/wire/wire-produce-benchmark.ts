@@ -1,5 +1,5 @@
 // Messages produced per second on a real broker, from the first publish to the last receipt, next to the Java client
-// with the same limits: 100 bytes and 1 KB, batched and one by one.
+// with the same limits: 100 bytes and 1 KB, batched and one by one, without keys and with a key on each message.
 import { WireClient, type WirePublisher } from '../../src/wire.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
@@ -12,15 +12,26 @@ const OUTSTANDING = 10_000;
 /** Published without letting the event loop turn, as from a handler that sends a list. */
 const BURST = 1_000;
 
+interface ProduceLoad extends WireLoad {
+  readonly isKeyed: boolean;
+}
+
+/** `WireClient` batches by key, so each keyed message is an entry, and a round needs fewer. */
+const KEYED_MESSAGES = 20_000;
+const LOADS: readonly ProduceLoad[] = WIRE_LOADS.flatMap((load) => [
+  { ...load, isKeyed: false },
+  { ...load, name: `${load.name}, keyed`, messages: KEYED_MESSAGES, isKeyed: true },
+]);
+
 export const wireProduceBenchmark: Benchmark = {
   name: 'wire-produce',
   processes: 1,
   rounds: 11,
   prepare: prepareBroker,
-  variants: WIRE_LOADS.flatMap(variantsOf),
+  variants: LOADS.flatMap(variantsOf),
 };
 
-function variantsOf(load: WireLoad): Variant[] {
+function variantsOf(load: ProduceLoad): Variant[] {
   const java = `Java, ${load.name}`;
   return [
     { name: java, warmUpRounds: WARM_UP_ROUNDS, measure: javaMeasure(load) },
@@ -28,11 +39,11 @@ function variantsOf(load: WireLoad): Variant[] {
   ];
 }
 
-function javaMeasure({ bytes, batched, messages }: WireLoad): () => Promise<Measurement> {
+function javaMeasure({ bytes, batched, messages, isKeyed }: ProduceLoad): () => Promise<Measurement> {
   let program: JavaProgram | undefined;
   return () => {
     const url = requiredVariable('PULSEWORK_BENCH_URL');
-    const args = [url, newTopic(), String(bytes), batched ? 'batched' : 'single', String(OUTSTANDING)];
+    const args = [url, newTopic(), String(bytes), batched ? 'batched' : 'single', String(OUTSTANDING), String(isKeyed)];
     program ??= JavaProgram.start('ProduceBenchmark', args);
     return program.measure(messages);
   };
@@ -45,9 +56,10 @@ function openPublisher(batched: boolean): Promise<WirePublisher> {
   return client.publisher(newTopic(), batched ? {} : { batching: false });
 }
 
-function wireMeasure({ bytes, batched, messages }: WireLoad): () => Promise<Measurement> {
+function wireMeasure({ bytes, batched, messages, isKeyed }: ProduceLoad): () => Promise<Measurement> {
   let opening: Promise<WirePublisher> | undefined;
   const message = { payload: Buffer.alloc(bytes), properties: {} };
+  const messageAt = (n: number) => (isKeyed ? { ...message, key: `key-${n}` } : message);
   return async () => {
     opening ??= openPublisher(batched);
     const publisher = await opening;
@@ -56,7 +68,9 @@ function wireMeasure({ bytes, batched, messages }: WireLoad): () => Promise<Meas
     for (let n = 0; n < messages; n += BURST) {
       // Each receipt is looked at, as the other side looks at each.
       if (bursts.length * BURST >= OUTSTANDING) for (const receipt of bursts.shift() ?? []) await receipt;
-      bursts.push(Array.from({ length: BURST }, () => publisher.publish(message, publisher.nextSequenceId())));
+      bursts.push(
+        Array.from({ length: BURST }, (_, at) => publisher.publish(messageAt(n + at), publisher.nextSequenceId())),
+      );
       await new Promise((resolve) => setImmediate(resolve));
     }
     publisher.flush();

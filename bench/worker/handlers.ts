@@ -9,6 +9,8 @@ import { Order, QUIET } from './setup.js';
 export interface HandlerJob {
   /** Publishes a copy of each input. `'batched'` sets `producer.batching` on the output topic. */
   readonly publishes?: 'default' | 'batched';
+  /** Gives each output its own key. */
+  readonly isKeyed?: boolean;
   /** The share of messages that are traced. @default no traces */
   readonly sampledShare?: number;
   readonly metrics?: boolean;
@@ -24,6 +26,7 @@ export function handler(
   options: Pick<HandlerOptions, 'type' | 'ordering' | 'transactional' | 'timeoutMs'>,
   {
     publishes,
+    isKeyed = false,
     sampledShare,
     metrics = false,
     codec,
@@ -49,7 +52,9 @@ export function handler(
       handle: async (delivery) => {
         if (options.timeoutMs !== undefined) await charge(delivery.signal);
         round.count();
-        return publishes === undefined ? success() : success(output.message(delivery.payload));
+        if (publishes === undefined) return success();
+        const order = delivery.payload;
+        return success(isKeyed ? output.message(order, { key: order.id }) : output.message(order));
       },
     });
     const runtime = await Runtime.start({

@@ -11,6 +11,13 @@ export type Consume = (serviceUrl: string, topicName: string, round: CountingRou
 /** Runs the work for one message in a span. */
 export type InSpan = (properties: Readonly<Record<string, string>>, work: () => void) => void;
 
+/** A message that a loop publishes. */
+export interface Output {
+  readonly payload: Buffer;
+  readonly key: string | undefined;
+  readonly properties: Record<string, string>;
+}
+
 /** A publishing loop stops receiving while this many messages wait for their receipts. */
 export const MAX_PUBLISHES = 1_000;
 /** A transactional loop commits this many inputs together. */
@@ -27,9 +34,20 @@ export function writeOrder(order: z.infer<typeof Order>): Buffer {
   return Buffer.from(JSON.stringify(Order.parse(order)));
 }
 
+/** Each order has its own id, so no two outputs share a key. */
+export function keyOf(order: z.infer<typeof Order>, isKeyed: boolean): string | undefined {
+  return isKeyed ? order.id : undefined;
+}
+
 /** Validates the input and the output, as a handler does. */
-export function copyOrder(bytes: Uint8Array): Buffer {
-  return writeOrder(readOrder(bytes));
+export function copyOrder(bytes: Uint8Array, isKeyed: boolean): Output {
+  const order = readOrder(bytes);
+  return { payload: writeOrder(order), key: keyOf(order, isKeyed), properties: {} };
+}
+
+/** The name of a benchmark that publishes. `worker/keyed` selects all those with a key on each output. */
+export function workerBenchmarkName(name: string, isKeyed: boolean): string {
+  return isKeyed ? `worker/keyed/${name}` : `worker/${name}`;
 }
 
 /** Stands in for a service call, which takes the signal of its message. */

@@ -7,6 +7,7 @@ import { loadEntryPoint, otherBuildProblem, type Build } from '../harness/builds
 import { quantile } from '../harness/statistics.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { newTopic } from '../wire/wire-load.js';
+import { workerBenchmarkName } from './jobs.js';
 import { QUIET, prepareLink, serviceUrlOf } from './setup.js';
 
 type Transactional = HandlerOptions['transactional'];
@@ -22,25 +23,25 @@ export const latencyBenchmarks: readonly Benchmark[] = [
     prepare: () => prepareLink(0),
     variants: [variant('other build', 'other build', false), variant('this build', 'this build', false)],
   },
-  {
-    name: 'worker/latency/transactional',
+  ...[false, true].map((isKeyed) => ({
+    name: workerBenchmarkName('latency/transactional', isKeyed),
     processes: 1,
     rounds: 5,
     prepare: () => prepareLink(0, { transactions: true }),
     variants: [
-      variant('other build', 'other build', true),
-      variant('this build', 'this build', true),
-      variant('this build, group', 'this build', { group: true }),
+      variant('other build', 'other build', true, isKeyed),
+      variant('this build', 'this build', true, isKeyed),
+      { ...variant('this build, group: false', 'this build', { group: false }, isKeyed), baseline: 'this build' },
     ],
-  },
+  })),
 ];
 
-function variant(name: string, build: Build, transactional: Transactional): Variant {
+function variant(name: string, build: Build, transactional: Transactional, isKeyed = false): Variant {
   const comparison = build === 'other build' ? { unavailable: otherBuildProblem } : { baseline: 'other build' };
-  return { name, ...comparison, warmUpRounds: 1, measure: () => measure(build, transactional) };
+  return { name, ...comparison, warmUpRounds: 1, measure: () => measure(build, transactional, isKeyed) };
 }
 
-async function measure(build: Build, transactional: Transactional): Promise<Measurement> {
+async function measure(build: Build, transactional: Transactional, isKeyed: boolean): Promise<Measurement> {
   const { Runtime, defineHandler, success, topic } = await loadEntryPoint('index', build);
   const { wire } = await loadEntryPoint('wire', build);
   const serviceUrl = serviceUrlOf(0, { transactions: transactional !== false });
@@ -62,7 +63,7 @@ async function measure(build: Build, transactional: Transactional): Promise<Meas
     subscription: 'forwarder',
     publishes: [output],
     transactional,
-    handle: ({ payload }) => success(output.message(payload)),
+    handle: ({ payload }) => success(output.message(payload, { key: isKeyed ? String(payload) : undefined })),
   });
   const handlers = transactional === false ? [timer] : [timer, forwarder];
   const runtime = await Runtime.start({ transport: wire({ serviceUrl }), handlers, logger: QUIET });

@@ -2,8 +2,17 @@
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type * as Official from 'pulsar-client';
-import { InFlight, MAX_PUBLISHES, consumerSpans, copyOrder, outputOf, readOrder, type Consume } from './jobs.js';
-import { ProjectLoop, type LoopClient } from './project-job.js';
+import {
+  InFlight,
+  MAX_PUBLISHES,
+  consumerSpans,
+  copyOrder,
+  outputOf,
+  readOrder,
+  type Consume,
+  type Output,
+} from './jobs.js';
+import { ProjectLoop, type LoopClient, type ProjectJob } from './project-job.js';
 import type { CountingRound } from './round.js';
 
 interface Session {
@@ -71,7 +80,7 @@ export const tracedOfficialLoop: Consume = loop(async ({ consumer, topicName, su
 });
 
 /** Batches its publishes, which favours this loop over a handler with default options. */
-export function projectOfficialLoop(isTraced: boolean): Consume {
+export function projectOfficialLoop(job: ProjectJob): Consume {
   return loop(async ({ client, consumer, ...session }) => {
     const producer = await client.createProducer({
       topic: outputOf(session.topicName),
@@ -82,26 +91,32 @@ export function projectOfficialLoop(isTraced: boolean): Consume {
       receive: () => consumer.receive(),
       payloadOf: (message) => message.getData(),
       propertiesOf: (message) => message.getProperties(),
-      publish: (data, properties) => producer.send({ data, properties }),
+      publish: (output) => producer.send(toOfficialMessage(output)),
       acknowledge: (message) => consumer.acknowledge(message),
     };
-    await new ProjectLoop(calls, { ...session, isTraced }).run();
+    await new ProjectLoop(calls, { ...session, ...job }).run();
     await producer.close();
   });
 }
 
-export const publishingOfficialLoop: Consume = loop(async ({ client, consumer, topicName, round }) => {
-  const producer = await client.createProducer({ topic: outputOf(topicName), blockIfQueueFull: true });
-  const publishes = new InFlight();
-  let acknowledged: Promise<unknown> | undefined;
-  while (!round.isOver) {
-    const message = await consumer.receive();
-    const receipt = producer.send({ data: copyOrder(message.getData()) });
-    publishes.add(receipt, () => (acknowledged = consumer.acknowledge(message)));
-    round.count();
-    if (publishes.count >= MAX_PUBLISHES) await publishes.nextEnd();
-  }
-  await publishes.allEnded();
-  await acknowledged;
-  await producer.close();
-});
+export function publishingOfficialLoop(isKeyed: boolean): Consume {
+  return loop(async ({ client, consumer, topicName, round }) => {
+    const producer = await client.createProducer({ topic: outputOf(topicName), blockIfQueueFull: true });
+    const publishes = new InFlight();
+    let acknowledged: Promise<unknown> | undefined;
+    while (!round.isOver) {
+      const message = await consumer.receive();
+      const receipt = producer.send(toOfficialMessage(copyOrder(message.getData(), isKeyed)));
+      publishes.add(receipt, () => (acknowledged = consumer.acknowledge(message)));
+      round.count();
+      if (publishes.count >= MAX_PUBLISHES) await publishes.nextEnd();
+    }
+    await publishes.allEnded();
+    await acknowledged;
+    await producer.close();
+  });
+}
+
+function toOfficialMessage({ payload: data, key, properties }: Output): Official.ProducerMessage {
+  return key === undefined ? { data, properties } : { data, properties, partitionKey: key };
+}

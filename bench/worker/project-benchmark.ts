@@ -4,8 +4,9 @@ import { onBothBuilds } from '../harness/builds.js';
 import type { Benchmark, Variant } from '../harness/variant.js';
 import { countExportedSpans, prepareCollector, registerExportedTracing } from '../telemetry/trace-collector.js';
 import { handler } from './handlers.js';
-import { HANDLER_TIMEOUT_MS, MAX_PUBLISHES, type Consume } from './jobs.js';
+import { HANDLER_TIMEOUT_MS, MAX_PUBLISHES, workerBenchmarkName, type Consume } from './jobs.js';
 import { officialClientProblem, projectOfficialLoop } from './official-loops.js';
+import type { ProjectJob } from './project-job.js';
 import { FixedRound } from './round.js';
 import { prepareBacklog, prepareLink, serviceUrlOf, topicOf, type Backlog } from './setup.js';
 import { projectWireLoop } from './wire-loops.js';
@@ -21,12 +22,15 @@ const BACKLOG: Backlog = { messages: WARM_UP_MESSAGES + TIMED_MESSAGES + MAX_PUB
 const EACH_WAY_MS = 1;
 const MAX_DEOPTIMIZATIONS = 20;
 
-export const projectBenchmarks: readonly Benchmark[] = [projectBenchmark(false), projectBenchmark(true)];
+export const projectBenchmarks: readonly Benchmark[] = [false, true].flatMap((isKeyed) =>
+  [false, true].map((isTraced) => projectBenchmark({ isTraced, isKeyed })),
+);
 
-function projectBenchmark(isTraced: boolean): Benchmark {
-  const job = { publishes: 'default', metrics: true, status: true } as const;
+function projectBenchmark(loopJob: ProjectJob): Benchmark {
+  const { isTraced, isKeyed } = loopJob;
+  const job = { publishes: 'default', isKeyed, metrics: true, status: true } as const;
   return {
-    name: `worker/init/${isTraced ? 'traced' : 'untraced'}`,
+    name: workerBenchmarkName(`init/${isTraced ? 'traced' : 'untraced'}`, isKeyed),
     processes: Number(process.env['PULSEWORK_BENCH_ROUNDS'] ?? 5),
     rounds: 1,
     async prepare() {
@@ -40,8 +44,8 @@ function projectBenchmark(isTraced: boolean): Benchmark {
         otherBaselines: [WIRE_LOOP],
         maxDeoptimizations: build === 'this build' ? MAX_DEOPTIMIZATIONS : undefined,
       })),
-      { ...variant(WIRE_LOOP, projectWireLoop(isTraced), isTraced), maxDeoptimizations: MAX_DEOPTIMIZATIONS },
-      { ...variant(OFFICIAL_LOOP, projectOfficialLoop(isTraced), isTraced), unavailable: officialClientProblem },
+      { ...variant(WIRE_LOOP, projectWireLoop(loopJob), isTraced), maxDeoptimizations: MAX_DEOPTIMIZATIONS },
+      { ...variant(OFFICIAL_LOOP, projectOfficialLoop(loopJob), isTraced), unavailable: officialClientProblem },
     ],
   };
 }

@@ -18,9 +18,11 @@ import {
   MAX_PUBLISHES,
   attributesOf,
   charge,
+  keyOf,
   outputOf,
   readOrder,
   writeOrder,
+  type Output,
 } from './jobs.js';
 import type { CountingRound } from './round.js';
 
@@ -29,21 +31,26 @@ export interface LoopClient<Message> {
   receive(): Promise<Message>;
   payloadOf(message: Message): Uint8Array;
   propertiesOf(message: Message): Readonly<Record<string, string>>;
-  publish(payload: Buffer, properties: Record<string, string>): Promise<unknown>;
+  publish(output: Output): Promise<unknown>;
   acknowledge(message: Message): Promise<unknown>;
 }
 
-interface LoopOptions {
+export interface ProjectJob {
+  /** The caller registers the tracing SDK. */
+  readonly isTraced: boolean;
+  readonly isKeyed: boolean;
+}
+
+interface LoopOptions extends ProjectJob {
   readonly topicName: string;
   readonly subscription: string;
   readonly round: CountingRound;
-  /** The caller registers the tracing SDK. */
-  readonly isTraced: boolean;
 }
 
 export class ProjectLoop<Message> {
   readonly #client: LoopClient<Message>;
   readonly #round: CountingRound;
+  readonly #isKeyed: boolean;
   readonly #tracer: Tracer | undefined;
   readonly #processDuration: Histogram;
   readonly #sendDuration: Histogram;
@@ -51,11 +58,12 @@ export class ProjectLoop<Message> {
   readonly #sendAttributes: Attributes;
   #lastAcknowledgement: Promise<unknown> | undefined;
 
-  constructor(client: LoopClient<Message>, { topicName, subscription, round, isTraced }: LoopOptions) {
+  constructor(client: LoopClient<Message>, { topicName, subscription, round, isTraced, isKeyed }: LoopOptions) {
     registerMetrics();
     const meter = metrics.getMeter('loop');
     this.#client = client;
     this.#round = round;
+    this.#isKeyed = isKeyed;
     this.#tracer = isTraced ? trace.getTracer('loop') : undefined;
     this.#processDuration = meter.createHistogram('messaging.process.duration');
     this.#sendDuration = meter.createHistogram('messaging.client.operation.duration');
@@ -101,7 +109,7 @@ export class ProjectLoop<Message> {
     const properties: Record<string, string> = {};
     const span = this.#tracer?.startSpan('send output', { kind: SpanKind.PRODUCER, attributes: this.#sendAttributes });
     if (span !== undefined) propagation.inject(trace.setSpan(context.active(), span), properties);
-    await this.#client.publish(writeOrder(order), properties);
+    await this.#client.publish({ payload: writeOrder(order), key: keyOf(order, this.#isKeyed), properties });
     span?.end();
     this.#sendDuration.record((performance.now() - sendStartedMs) / 1_000, this.#sendAttributes);
 

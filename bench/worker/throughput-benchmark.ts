@@ -10,6 +10,7 @@ import {
   MAX_TRANSACTIONS,
   TRANSACTION_SIZE,
   outputOf,
+  workerBenchmarkName,
   type Consume,
 } from './jobs.js';
 import {
@@ -26,8 +27,18 @@ const WIRE_LOOP = 'WireClient loop';
 const UNBATCHED_WIRE_LOOP = `${WIRE_LOOP}, no batching`;
 const OFFICIAL_LOOP = 'official client loop';
 const JAVA_LOOP = 'Java client loop';
+const UNGROUPED_HANDLER = 'handler, group: false';
 const SHARED_HANDLER = 'handler, Shared';
-const WARM_UP_ROUNDS = 3;
+
+interface Timing {
+  readonly warmUpRounds: number;
+  readonly leadInMs: number;
+  readonly roundMs: number;
+}
+
+const SHORT_ROUNDS: Timing = { warmUpRounds: 3, leadInMs: LEAD_IN_MS, roundMs: ROUND_MS };
+/** A round counts messages before their commits, so it must be long beside the second that those can take. */
+const TRANSACTION_ROUNDS: Timing = { warmUpRounds: 2, leadInMs: 2_000, roundMs: 3_000 };
 
 const BATCHED: Backlog = { messages: 200_000, batched: true, keyed: false };
 const UNBATCHED: Backlog = { messages: 50_000, batched: false, keyed: false };
@@ -40,15 +51,19 @@ const OWN_LOGGER: Logger = { debug: discard, info: discard, warn: console.warn, 
 interface Source {
   readonly backlog: Backlog;
   readonly eachWayMs: number;
+  /** Whether each output has its own key. */
+  readonly isKeyed?: boolean;
 }
 
 export const throughputBenchmarks: readonly Benchmark[] = [
   ...[BATCHED, UNBATCHED].flatMap((backlog) => [0, 1, 5].map((eachWayMs) => acknowledging({ backlog, eachWayMs }))),
   ...[BATCHED, UNBATCHED].map((backlog) => ordered({ backlog: { ...backlog, keyed: true }, eachWayMs: 1 })),
-  ...[BATCHED, UNBATCHED].map((backlog) => publishing({ backlog, eachWayMs: 1 })),
   traced({ backlog: BATCHED, eachWayMs: 1 }),
   singleOptions({ backlog: BATCHED, eachWayMs: 1 }),
-  transactional({ backlog: { ...BATCHED, transactions: true }, eachWayMs: 1 }),
+  ...[false, true].flatMap((isKeyed) => [
+    ...[BATCHED, UNBATCHED].map((backlog) => publishing({ backlog, eachWayMs: 1, isKeyed })),
+    transactional({ backlog: { ...BATCHED, transactions: true }, eachWayMs: 1, isKeyed }),
+  ]),
 ];
 
 function acknowledging(source: Source): Benchmark {
@@ -69,11 +84,12 @@ function ordered(source: Source): Benchmark {
 }
 
 function publishing(source: Source): Benchmark {
-  return benchmark(`worker/publishing/${inputOf(source)}`, source, [
-    variant(source, WIRE_LOOP, publishingWireLoop()),
+  const { isKeyed = false } = source;
+  return benchmark(workerBenchmarkName(`publishing/${inputOf(source)}`, isKeyed), source, [
+    variant(source, WIRE_LOOP, publishingWireLoop(isKeyed)),
     // The limit for a handler with default options, which also stores one entry per message.
     {
-      ...variant(source, UNBATCHED_WIRE_LOOP, publishingWireLoop({ batching: false })),
+      ...variant(source, UNBATCHED_WIRE_LOOP, publishingWireLoop(isKeyed, { batching: false })),
       otherBaselines: [OFFICIAL_LOOP, 'handler, default options'],
     },
     ...handlerVariants(source, 'handler, default options', {}, { publishes: 'default' }).map((each) => ({
@@ -81,7 +97,7 @@ function publishing(source: Source): Benchmark {
       otherBaselines: [UNBATCHED_WIRE_LOOP, ...(each.otherBaselines ?? [])],
     })),
     ...handlerVariants(source, 'handler, batching', {}, { publishes: 'batched' }),
-    officialLoop(source, publishingOfficialLoop),
+    officialLoop(source, publishingOfficialLoop(isKeyed)),
     javaLoop(source, 'publish'),
   ]);
 }
@@ -111,13 +127,24 @@ function singleOptions(source: Source): Benchmark {
 
 /** The official client has no transactions. */
 function transactional(source: Source): Benchmark {
-  const grouped = { transactional: { group: true } };
-  return benchmark('worker/transactional', source, [
-    variant(source, WIRE_LOOP, transactionalWireLoop),
-    ...handlerVariants(source, 'handler, group', grouped, { publishes: 'default' }),
-    ...handlerVariants(source, 'handler, one transaction per input', { transactional: true }, { publishes: 'default' }),
+  const { isKeyed = false } = source;
+  const grouped = { transactional: true };
+  const single = { transactional: { group: false } };
+  const variants = [
+    variant(source, WIRE_LOOP, transactionalWireLoop(isKeyed)),
+    ...handlerVariants(source, 'handler, default options', grouped, { publishes: 'default' }).map((each) => ({
+      ...each,
+      otherBaselines: [UNGROUPED_HANDLER, JAVA_LOOP],
+    })),
+    ...handlerVariants(source, 'handler, batching', grouped, { publishes: 'batched' }),
+    ...handlerVariants(source, UNGROUPED_HANDLER, single, { publishes: 'default' }),
     javaLoop(source, 'transactional'),
-  ]);
+  ];
+  return { ...benchmark(workerBenchmarkName('transactional', isKeyed), source, variants), rounds: 5 };
+}
+
+function timingOf({ backlog }: Source): Timing {
+  return backlog.transactions === true ? TRANSACTION_ROUNDS : SHORT_ROUNDS;
 }
 
 function inputOf({ backlog }: Source): string {
@@ -135,14 +162,16 @@ function benchmark(name: string, { backlog, eachWayMs }: Source, variants: reado
   };
 }
 
-function variant({ backlog, eachWayMs }: Source, name: string, consume: Consume): Variant {
+function variant(source: Source, name: string, consume: Consume): Variant {
+  const { backlog, eachWayMs } = source;
+  const { warmUpRounds, leadInMs, roundMs } = timingOf(source);
   return {
     name,
-    warmUpRounds: WARM_UP_ROUNDS,
+    warmUpRounds,
     baseline: name === WIRE_LOOP ? undefined : WIRE_LOOP,
     otherBaselines: name.startsWith('handler') ? [OFFICIAL_LOOP, JAVA_LOOP] : [],
     measure: async () => {
-      const round = new Round(backlog.messages);
+      const round = new Round(backlog.messages, roundMs, leadInMs);
       await consume(serviceUrlOf(eachWayMs, backlog), topicOf(backlog), round);
       return round.result;
     },
@@ -155,23 +184,27 @@ function handlerVariants(
   options: Parameters<typeof handler>[0],
   job: HandlerJob = {},
 ): readonly Variant[] {
-  return onBothBuilds((build) => variant(source, name, handler(options, { ...job, build })));
+  const { isKeyed = false } = source;
+  return onBothBuilds((build) => variant(source, name, handler(options, { ...job, isKeyed, build })));
 }
 
 function officialLoop(source: Source, consume: Consume): Variant {
   return { ...variant(source, OFFICIAL_LOOP, consume), unavailable: officialClientProblem };
 }
 
-function javaLoop({ backlog, eachWayMs }: Source, job: 'acknowledge' | 'publish' | 'transactional'): Variant {
+function javaLoop(source: Source, job: 'acknowledge' | 'publish' | 'transactional'): Variant {
+  const { backlog, eachWayMs, isKeyed = false } = source;
+  const { warmUpRounds, leadInMs, roundMs } = timingOf(source);
   let program: JavaProgram | undefined;
   return {
     name: JAVA_LOOP,
-    warmUpRounds: WARM_UP_ROUNDS,
+    warmUpRounds,
     baseline: WIRE_LOOP,
     measure: () => {
       const topics = [topicOf(backlog), outputOf(topicOf(backlog))];
-      const limits = [LEAD_IN_MS, ROUND_MS, MAX_PUBLISHES, TRANSACTION_SIZE, MAX_TRANSACTIONS].map(String);
-      program ??= JavaProgram.start('WorkerBenchmark', [job, serviceUrlOf(eachWayMs, backlog), ...topics, ...limits]);
+      const limits = [leadInMs, roundMs, MAX_PUBLISHES, TRANSACTION_SIZE, MAX_TRANSACTIONS].map(String);
+      const args = [job, serviceUrlOf(eachWayMs, backlog), ...topics, ...limits, String(isKeyed)];
+      program ??= JavaProgram.start('WorkerBenchmark', args);
       return program.measure(backlog.messages);
     },
   };

@@ -14,8 +14,9 @@ import {
   outputOf,
   readOrder,
   type Consume,
+  type Output,
 } from './jobs.js';
-import { ProjectLoop, type LoopClient } from './project-job.js';
+import { ProjectLoop, type LoopClient, type ProjectJob } from './project-job.js';
 import type { CountingRound } from './round.js';
 
 interface Session {
@@ -68,14 +69,14 @@ export const tracedWireLoop: Consume = loop(async ({ consumer, topicName, subscr
   await acknowledged;
 });
 
-export function publishingWireLoop(options: WirePublisherOptions = {}): Consume {
+export function publishingWireLoop(isKeyed: boolean, options: WirePublisherOptions = {}): Consume {
   return loop(async ({ client, consumer, topicName, round }) => {
     const publisher = await client.publisher(outputOf(topicName), options);
     const publishes = new InFlight();
     let acknowledged: Promise<void> | undefined;
     while (!round.isOver) {
       const { id, payload } = checked(await consumer.receive(signal));
-      const receipt = publisher.publish({ payload: copyOrder(payload), properties: {} });
+      const receipt = publisher.publish(copyOrder(payload, isKeyed));
       publishes.add(receipt, () => (acknowledged = consumer.acknowledge([id])));
       round.count();
       if (publishes.count >= MAX_PUBLISHES) await publishes.nextEnd();
@@ -86,41 +87,43 @@ export function publishingWireLoop(options: WirePublisherOptions = {}): Consume 
 }
 
 /** Does not batch its publishes, like a handler with default options. */
-export function projectWireLoop(isTraced: boolean): Consume {
+export function projectWireLoop(job: ProjectJob): Consume {
   return loop(async ({ client, consumer, ...session }) => {
     const publisher = await client.publisher(outputOf(session.topicName), { batching: false });
     const calls: LoopClient<ReceivedMessage | undefined> = {
       receive: () => consumer.receive(signal),
       payloadOf: (message) => checked(message).payload,
       propertiesOf: (message) => checked(message).properties,
-      publish: (payload, properties) => publisher.publish({ payload, properties }),
+      publish: (output) => publisher.publish(output),
       acknowledge: (message) => consumer.acknowledge([checked(message).id]),
     };
-    await new ProjectLoop(calls, { ...session, isTraced }).run();
+    await new ProjectLoop(calls, { ...session, ...job }).run();
   });
 }
 
-export const transactionalWireLoop: Consume = loop(async ({ client, consumer, topicName, round }) => {
-  const publisher = await client.publisher(outputOf(topicName));
-  const commit = async (ids: readonly MessageId[], outputs: readonly Buffer[]): Promise<void> => {
-    const transaction = await client.newTransaction();
-    const where = { transaction };
-    await Promise.all(outputs.map((payload) => publisher.publish({ payload, properties: {} }, undefined, where)));
-    await consumer.acknowledge(ids, where);
-    await transaction.commit();
-  };
-  const transactions = new InFlight();
-  while (!round.isOver) {
-    const ids: MessageId[] = [];
-    const outputs: Buffer[] = [];
-    while (ids.length < TRANSACTION_SIZE) {
-      const { id, payload } = checked(await consumer.receive(signal));
-      ids.push(id);
-      outputs.push(copyOrder(payload));
-      round.count();
+export function transactionalWireLoop(isKeyed: boolean): Consume {
+  return loop(async ({ client, consumer, topicName, round }) => {
+    const publisher = await client.publisher(outputOf(topicName));
+    const commit = async (ids: readonly MessageId[], outputs: readonly Output[]): Promise<void> => {
+      const transaction = await client.newTransaction();
+      const where = { transaction };
+      await Promise.all(outputs.map((output) => publisher.publish(output, undefined, where)));
+      await consumer.acknowledge(ids, where);
+      await transaction.commit();
+    };
+    const transactions = new InFlight();
+    while (!round.isOver) {
+      const ids: MessageId[] = [];
+      const outputs: Output[] = [];
+      while (ids.length < TRANSACTION_SIZE) {
+        const { id, payload } = checked(await consumer.receive(signal));
+        ids.push(id);
+        outputs.push(copyOrder(payload, isKeyed));
+        round.count();
+      }
+      transactions.add(commit(ids, outputs));
+      if (transactions.count >= MAX_TRANSACTIONS) await transactions.nextEnd();
     }
-    transactions.add(commit(ids, outputs));
-    if (transactions.count >= MAX_TRANSACTIONS) await transactions.nextEnd();
-  }
-  await transactions.allEnded();
-});
+    await transactions.allEnded();
+  });
+}

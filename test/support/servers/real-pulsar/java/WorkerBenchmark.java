@@ -1,6 +1,7 @@
 // Hand-written consumer loops with the Java client's default options. Each parses and validates orders, and then
 // acknowledges them, publishes a copy first, or does both in a transaction. See the constructor for the arguments.
 // Each input line is the size of the backlog. Each output line has elapsed nanoseconds, CPU nanoseconds and messages.
+import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.sun.management.OperatingSystemMXBean;
@@ -21,6 +22,7 @@ import org.apache.pulsar.client.api.Producer;
 import org.apache.pulsar.client.api.PulsarClient;
 import org.apache.pulsar.client.api.SubscriptionInitialPosition;
 import org.apache.pulsar.client.api.SubscriptionType;
+import org.apache.pulsar.client.api.TypedMessageBuilder;
 import org.apache.pulsar.client.api.transaction.Transaction;
 
 public final class WorkerBenchmark {
@@ -35,6 +37,8 @@ public final class WorkerBenchmark {
     /** The messages of one transaction. The time is checked after this many messages in every job. */
     private final int groupSize;
     private final int maxInFlight;
+    /** Whether each output has its order's id as its key. */
+    private final boolean isKeyed;
     private final Semaphore inFlight;
     private final PulsarClient client;
     private final Producer<byte[]> producer;
@@ -50,6 +54,7 @@ public final class WorkerBenchmark {
         int maxPublishes = Integer.parseInt(args[6]);
         groupSize = Integer.parseInt(args[7]);
         int maxTransactions = Integer.parseInt(args[8]);
+        isKeyed = Boolean.parseBoolean(args[9]);
         maxInFlight = isTransactional ? maxTransactions : maxPublishes;
         inFlight = new Semaphore(maxInFlight);
     }
@@ -109,17 +114,17 @@ public final class WorkerBenchmark {
                 continue;
             }
             inFlight.acquire();
-            releaseAfter(producer.sendAsync(encode(order)).thenRun(() -> consumer.acknowledgeAsync(message)));
+            releaseAfter(send(producer.newMessage(), order).thenRun(() -> consumer.acknowledgeAsync(message)));
         }
     }
 
     private void commitGroup(Consumer<byte[]> consumer) throws Exception {
         List<MessageId> ids = new ArrayList<>();
-        List<byte[]> outputs = new ArrayList<>();
+        List<JsonNode> outputs = new ArrayList<>();
         for (int i = 0; i < groupSize; i++) {
             Message<byte[]> message = consumer.receive();
             ids.add(message.getMessageId());
-            outputs.add(encode(validated(JSON.readTree(message.getData()))));
+            outputs.add(validated(JSON.readTree(message.getData())));
         }
         inFlight.acquire();
         releaseAfter(client.newTransaction().withTransactionTimeout(1, TimeUnit.MINUTES).build()
@@ -128,10 +133,15 @@ public final class WorkerBenchmark {
                 .thenCompose(acknowledged -> transaction.commit())));
     }
 
-    private CompletableFuture<Void> publish(Transaction transaction, List<byte[]> outputs) {
+    private CompletableFuture<Void> publish(Transaction transaction, List<JsonNode> outputs) {
         return CompletableFuture.allOf(outputs.stream()
-            .map(output -> producer.newMessage(transaction).value(output).sendAsync())
+            .map(output -> send(producer.newMessage(transaction), output))
             .toArray(CompletableFuture[]::new));
+    }
+
+    private CompletableFuture<MessageId> send(TypedMessageBuilder<byte[]> message, JsonNode order) {
+        if (isKeyed) message.key(order.path("id").textValue());
+        return message.value(encode(order)).sendAsync();
     }
 
     /** A failed call ends the program, because its round would not have done the job. */
@@ -145,8 +155,12 @@ public final class WorkerBenchmark {
         });
     }
 
-    private static byte[] encode(JsonNode order) throws Exception {
-        return JSON.writeValueAsBytes(validated(order));
+    private static byte[] encode(JsonNode order) {
+        try {
+            return JSON.writeValueAsBytes(validated(order));
+        } catch (JsonProcessingException error) {
+            throw new IllegalStateException(error);
+        }
     }
 
     private static JsonNode validated(JsonNode order) {
