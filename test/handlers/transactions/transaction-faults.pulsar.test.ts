@@ -99,6 +99,7 @@ test.for([
       source: input,
       subscription: 's',
       transactional,
+      redelivery: { maxDeliveries: 1 },
       handle: ({ payload, attempt }) => {
         if (payload === tooLarge) return success(output.message('x'.repeat(bytes)));
         attempts.add(attempt);
