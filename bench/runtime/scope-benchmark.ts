@@ -66,13 +66,10 @@ async function setUp(scope: Scope, build: Build): Promise<() => Promise<Measurem
     const work = new HandlerWork(1);
     const container = new Container();
     container.bind(HandlerWork).toConstantValue(work);
-    if (scope === 'dynamic')
-      container
-        .bind(Session)
-        .toDynamicValue(() => new Session(work))
-        .inRequestScope();
-    else if (scope === 'singleton') container.bind(Session).toSelf().inSingletonScope();
-    else container.bind(Session).toSelf().inRequestScope();
+    const session = container.bind(Session);
+    if (scope === 'dynamic') session.toDynamicValue(() => new Session(work)).inRequestScope();
+    else if (scope === 'singleton') session.toSelf().inSingletonScope();
+    else session.toSelf().inRequestScope();
     const handler = scope === 'hand-written' ? scopeByHand(container) : Billing;
     const resolve = inversifyResolver(container);
     const runtime = await Runtime.start({ transport, handlers: [handler], resolve, logger: silentLogger });
