@@ -9,6 +9,8 @@ export interface StoreTraits {
   readonly acceptsListHints: boolean;
   /** Concurrent starts share a commit, and so do the concurrent events of one workflow. Both keep their order. */
   readonly sharesStarts: boolean;
+  /** Calls accept the offers and grants of `early-calls.ts`. */
+  readonly acceptsEarlyCalls: boolean;
   readonly wakeUps: WakeUpChannel | undefined;
   /** Replaces the clock between polls, so that the test kit can skip the polls of an unchanged store. */
   readonly pollTimers: Timers | undefined;
@@ -18,6 +20,7 @@ const NO_TRAITS: StoreTraits = {
   omitsValues: false,
   acceptsListHints: false,
   sharesStarts: false,
+  acceptsEarlyCalls: false,
   wakeUps: undefined,
   pollTimers: undefined,
 };

@@ -1,8 +1,9 @@
 // Creates the first run under an id.
+import type { LeaseOffer } from '../../ports/early-calls.js';
 import type { NewWorkflow, WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
-type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'feed' | 'startRanks'>;
+type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'feed' | 'startRanks' | 'withLeaseOffer'>;
 
 /**
  * @param inbox the first events
@@ -17,7 +18,8 @@ export async function createWorkflow(
   const atMs = deps.clock.now();
   const startRank = deps.startRanks.next(key.name, atMs);
   const ranked = startRank > 0 ? { startRank, ...workflow } : workflow;
-  const isNew = await deps.records.runs.create(key, ranked, atMs, inbox);
+  const create = (offer?: LeaseOffer): Promise<boolean> => deps.records.runs.create(key, ranked, atMs, inbox, offer);
+  const isNew = await (deps.withLeaseOffer?.(key, create) ?? create());
   if (!isNew || !deps.feed.hasListeners) return isNew;
   const progress = { workflow: key.name, id: key.id, run: 1, atMs, kind: 'started', version } as const;
   deps.feed.emit(progress);

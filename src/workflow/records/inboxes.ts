@@ -1,5 +1,6 @@
 // Adds events to the inboxes of workflows, and reads them.
 import { ENGINE_SIGNAL_NAMES } from '../../core/records/engine-signals.js';
+import type { LeaseOffer } from '../../ports/early-calls.js';
 import type { InboxEvent, WorkflowEvent, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 import { createOperatorEvent, decodeEvent, type InboxItem, type OperatorCommand } from './inbox-item.js';
 import type { StoreCalls } from './store-calls.js';
@@ -25,6 +26,7 @@ export interface AppendOptions {
   readonly keepMs?: number | undefined;
   /** @default now */
   readonly nowMs?: number | undefined;
+  readonly leaseOffer?: LeaseOffer | undefined;
 }
 
 export class Inboxes {
@@ -35,8 +37,9 @@ export class Inboxes {
   }
 
   append(key: WorkflowKey, event: WorkflowEvent, options: AppendOptions = {}): Promise<AppendAnswer> {
-    const { nowMs = this.#calls.now(), keepMs = 0 } = options;
-    return this.#calls.write('storing a workflow event', ({ store }) => store.append(key, event, { nowMs, keepMs }));
+    const { nowMs = this.#calls.now(), keepMs = 0, leaseOffer } = options;
+    const times = { nowMs, keepMs, ...(leaseOffer && { leaseOffer }) };
+    return this.#calls.write('storing a workflow event', ({ store }) => store.append(key, event, times));
   }
 
   /** Makes the workflow drop any later event with this id. The workflow's code sees nothing. */

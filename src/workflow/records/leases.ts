@@ -1,13 +1,6 @@
 // The calls of a lease's owner. `Lease` keeps track of the epoch and the renewals.
-import type {
-  AcquireRequest,
-  AcquiredWorkflow,
-  LeaseRequest,
-  WorkflowKey,
-  WorkflowStore,
-  WorkflowWrite,
-  WriteAnswer,
-} from '../../ports/workflow-store.js';
+import type { EarlyAcquireRequest, EarlyWrite, EarlyWriteAnswer } from '../../ports/early-calls.js';
+import type { AcquiredWorkflow, LeaseRequest, WorkflowKey, WorkflowStore } from '../../ports/workflow-store.js';
 import type { StoreCalls } from './store-calls.js';
 
 export class Leases {
@@ -17,7 +10,7 @@ export class Leases {
     this.#calls = calls;
   }
 
-  acquire(key: WorkflowKey, request: AcquireRequest): Promise<AcquiredWorkflow | undefined> {
+  acquire(key: WorkflowKey, request: EarlyAcquireRequest): Promise<AcquiredWorkflow | undefined> {
     return this.#calls.write('acquiring a workflow', ({ store }) => store.acquire(key, request));
   }
 
@@ -27,7 +20,7 @@ export class Leases {
   }
 
   /** @throws PulseworkError WORKFLOW_LEASE_LOST */
-  write(key: WorkflowKey, write: WorkflowWrite): Promise<WriteAnswer> {
+  write(key: WorkflowKey, write: EarlyWrite): Promise<EarlyWriteAnswer> {
     return this.#calls.write('writing a workflow', ({ store }) => store.write(key, write));
   }
 }

@@ -1,5 +1,6 @@
 // The one way from this folder to the store. Each call is described by an operation, and passes through the policies
 // that add a timeout, report a stall or retry it.
+import type { EarlyCallStore } from '../../ports/early-calls.js';
 import type { StoreTraits } from '../../ports/store-traits.js';
 import type { WorkflowStore } from '../../ports/workflow-store.js';
 import type { SnapshotReader } from './snapshot-cache.js';
@@ -16,7 +17,7 @@ export type CallPolicy = <T>(operation: StoreOperation, attempt: () => Promise<T
 
 export interface StoreConnection {
   /** Encodes and decodes values with the workflow codec. */
-  readonly store: WorkflowStore;
+  readonly store: WorkflowStore & EarlyCallStore;
   /** The user's store. Its reads leave values encoded, so they also work when the codec's key is lost. */
   readonly plain: WorkflowStore;
   /** Like `plain`, but a repeated read fetches only what is new. */

@@ -65,6 +65,17 @@ export class ActivationQueue {
     if (queue === undefined) return undefined;
     const [text, key] = queue.waitingKeys.entries().next().value as [string, WorkflowKey];
     queue.waitingKeys.delete(text);
+    return this.#occupySlot(queue, text, key);
+  }
+
+  /** Returns a slot at once, unless the workflow is queued or is better left to other workers. */
+  reserve(text: string, key: WorkflowKey): ActivationSlot | undefined {
+    const queue = this.#queueOf(key.name);
+    const isQueued = queue.waitingKeys.has(text) || this.#queueOf(TERMINATION_QUEUE_NAME).waitingKeys.has(text);
+    return isQueued || this.shouldOfferToOtherWorkers(key.name) ? undefined : this.#occupySlot(queue, text, key);
+  }
+
+  #occupySlot(queue: WorkflowTypeQueue, text: string, key: WorkflowKey): ActivationSlot {
     queue.activeCount += 1;
     this.#activeCount += 1;
     const release = (tookMs: number | undefined): void => {

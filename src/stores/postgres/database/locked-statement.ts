@@ -9,13 +9,13 @@ import {
   setConfigSql,
   type PostgresConnection,
 } from './postgres-connection.js';
-import type { PreparedStatements, TrailingNotification } from './prepared-statements.js';
+import type { PreparedStatements, Riders } from './prepared-statements.js';
 
 const SET_LIMITS_SQL = `SELECT set_config('lock_timeout', $1, true), ${setConfigSql(SHORT_TRANSACTION_LIMITS)}`;
 /** The subquery hides the length of the array, so that the server keeps one plan. */
 const LOCK_SQL = 'SELECT count(pg_advisory_xact_lock(n)) FROM unnest((SELECT $1::bigint[])) n';
 
-export interface LockedStatement {
+export interface LockedStatement extends Riders {
   /** Must return only text columns. */
   readonly text: string;
   readonly values: unknown[];
@@ -25,7 +25,6 @@ export interface LockedStatement {
   readonly settings?: readonly string[] | undefined;
   /** For a frequent statement whose best plan does not depend on its values. */
   readonly isPrepared: boolean;
-  readonly notification?: TrailingNotification | undefined;
 }
 
 /** Takes one round trip where the driver allows that. Otherwise it takes three, and holds the locks for two. */

@@ -24,7 +24,7 @@ import {
   setMissingFillfactor,
   MIGRATIONS,
 } from './postgres-migrations.js';
-import { PreparedStatements, type TrailingNotification } from './prepared-statements.js';
+import { PreparedStatements, type Riders } from './prepared-statements.js';
 import { grantWorkerRights } from './worker-rights.js';
 
 /** Maximum attempts after serialization failures or deadlocks. */
@@ -198,17 +198,12 @@ export class PostgresDatabase implements StoreDatabase {
   }
 
   /** Like `preparedQuery`, for a write that returns only text columns. */
-  notifyingQuery(
-    doing: string,
-    text: string,
-    values: unknown[],
-    notification: TrailingNotification,
-  ): Promise<PostgresResult> {
+  queryWithRiders(doing: string, text: string, values: unknown[], riders: Riders): Promise<PostgresResult> {
     const prepared = this.preparedStatements;
     return this.#repeatIfPipelineIsRejected(() =>
       this.#runAlone(doing, text, (connection, isInTransaction) =>
-        !isInTransaction && prepared.canNotifyAfter(connection, values)
-          ? prepared.transaction(connection, [], { text, values, isPrepared: true, notification })
+        !isInTransaction && prepared.canCarryRiders(connection, values, riders)
+          ? prepared.transaction(connection, [], { text, values, isPrepared: true, ...riders })
           : prepared.query(connection, text, values),
       ),
     );

@@ -34,6 +34,13 @@ export interface TrailingNotification extends Statement {
   onSent(wasHeard: boolean): void;
 }
 
+/** Statements that share the round trip of a write. Each may be left out. */
+export interface Riders {
+  /** Follows the write in its transaction, and so sees its changes. */
+  readonly followUp?: Statement | undefined;
+  readonly notification?: TrailingNotification | undefined;
+}
+
 export class PreparedStatements {
   readonly #clock: Clock;
   readonly #statementNameBySql: Map<string, string> = new Map();
@@ -65,8 +72,8 @@ export class PreparedStatements {
   }
 
   /** RDS Proxy pins a connection that calls `set_config`, so a pooler gets a notification in a statement of its own. */
-  canNotifyAfter(connection: PostgresConnection, values: readonly unknown[]): boolean {
-    return this.#isEnabled && this.canPipeline(connection, values);
+  canCarryRiders(connection: PostgresConnection, values: readonly unknown[], { followUp }: Riders): boolean {
+    return (this.#isEnabled || followUp !== undefined) && this.canPipeline(connection, values);
   }
 
   async enableIfSupported(
@@ -114,14 +121,19 @@ export class PreparedStatements {
   async transaction(
     connection: PostgresConnection,
     setUp: readonly Statement[],
-    last: Statement & { readonly isPrepared: boolean; readonly notification?: TrailingNotification | undefined },
+    last: Statement & Riders & { readonly isPrepared: boolean },
   ): Promise<PostgresResult> {
     if (this.#isEnabled && this.#needsNewPlans(connection.client)) await connection.query('DISCARD PLANS');
     const named = (statement: Statement): PipelinedStatement => this.#named(statement);
     const main = last.isPrepared ? named(last) : { ...last, name: '' };
     const trailer = this.#isEnabled && last.notification !== undefined ? this.#toTrailer(last.notification) : undefined;
+    const { followUp } = last;
+    const hasFollowUp = followUp !== undefined && this.canPipeline(connection, [...last.values, ...followUp.values]);
+    const body = hasFollowUp ? [main, named(followUp)] : [main];
     try {
-      return await runPipeline(connection, [named(BEGIN), ...setUp.map(named), main, named(COMMIT)], main, { trailer });
+      return await runPipeline(connection, [named(BEGIN), ...setUp.map(named), ...body, named(COMMIT)], main, {
+        trailer,
+      });
     } catch (error) {
       await connection.rollback();
       throw error;
@@ -150,9 +162,9 @@ export class PreparedStatements {
     };
   }
 
-  #named({ text, values }: Statement): PipelinedStatement {
+  #named({ text, values, onRows }: Statement): PipelinedStatement {
     // `pg` keeps its own list of the statements that it has prepared, so these need other names.
-    return { name: this.#isEnabled ? `${this.#statementNameFor(text)}_p` : '', text, values };
+    return { name: this.#isEnabled ? `${this.#statementNameFor(text)}_p` : '', text, values, onRows };
   }
 
   /** Counts one use of the connection's plans. */

@@ -71,10 +71,26 @@ const IS_UNFINISHED_SQL = 'num_nulls(w.ended_ms) = 1';
  */
 export const HAS_INBOX_SQL = `(${IS_UNFINISHED_SQL} OR w.until_ms < 0)`;
 /**
- * A workflow's first epoch is the 64-bit transaction id. Every later epoch uses up a transaction id too, so a reused
- * workflow id starts above all epochs of its deleted predecessor. A sequence would need DDL privileges on upgrade.
+ * An SQL expression that lets the commit return before it is on disk. A crash or a failover may then forget it, which is
+ * safe in three cases. A forgotten claim of outgoing messages is like one that has expired. A forgotten deletion repeats
+ * a message with its id, as a worker's crash does. The owner of a forgotten lease has its first write rejected, and
+ * nothing depends on a lease before that write, whose flush includes it.
  */
-const NEXT_LEASE_EPOCH_SQL = 'CASE WHEN w.epoch = 0 THEN txid_current() ELSE w.epoch + 1 END';
+export const SKIP_FLUSH_SQL: string = `set_config('synchronous_commit', 'off', true)`;
+/**
+ * The server's time in microseconds. After a forgotten lease, a counter or a transaction id would give the same epoch to a
+ * second owner. Release 2.0.0 adds one, and always flushes. A reused workflow id starts above its deleted predecessor.
+ */
+const NEXT_LEASE_EPOCH_SQL = `greatest(w.epoch + 1, ${microsecondsSql('clock_timestamp()')})`;
+/** After the server's clock has gone back, epochs count up by one. Such a lease must not be forgotten. */
+const SKIP_LEASE_FLUSH_SQL = `CASE WHEN (SELECT max(visible[4]) FROM given) < ${microsecondsSql('statement_timestamp()')}
+  THEN ${SKIP_FLUSH_SQL} END`;
+/** `xmin` has the lower 32 bits of the transaction that wrote the row. */
+const IS_CHANGED_HERE_SQL = `w.xmin::text::bigint = txid_current_if_assigned() % ${2 ** 32}`;
+
+function microsecondsSql(timestamp: string): string {
+  return `(extract(epoch FROM ${timestamp}) * 1000000)::bigint`;
+}
 
 /** The assignments that make a workflow due for a new event. They also end the claim on its timer. */
 export function wakeForEventSql(nowMs: string): string {
@@ -82,6 +98,11 @@ export function wakeForEventSql(nowMs: string): string {
 }
 
 export class WorkflowBatchStatements {
+  /**
+   * Follows starts or events in their transaction, whose flush it must keep. It leases only the workflows that they have
+   * changed, so it waits for no lock, and its inbox has the new event.
+   */
+  readonly earlyLeaseSql: string;
   readonly #workflowsTable: string;
   readonly #attributesTable: string;
   readonly #journalTable: string;
@@ -100,6 +121,7 @@ export class WorkflowBatchStatements {
     this.#signalsTable = table('workflow_signal');
     this.#outgoingMessagesTable = table('workflow_outgoing');
     this.#streamTable = table('workflow_stream');
+    this.earlyLeaseSql = this.#acquireLeaseSql('wait', IS_CHANGED_HERE_SQL);
   }
 
   sqlFor(
@@ -131,7 +153,7 @@ export class WorkflowBatchStatements {
       case 'buffer':
         return this.#bufferSignalSql();
       case 'acquire':
-        return this.#acquireLeaseSql(locked);
+        return `${this.#acquireLeaseSql(locked)}, ${SKIP_LEASE_FLUSH_SQL} AS flush_setting`;
       case 'renew':
         return this.#renewLeaseSql(locked);
       case 'write':
@@ -255,20 +277,20 @@ export class WorkflowBatchStatements {
    * changed them. Omits the journal if the caller has it cached. `was_taken_over` is true if the row still had an owner,
    * unless that owner has written concurrently, which may have released the lease.
    */
-  #acquireLeaseSql(locked: LockedRowPolicy): string {
+  #acquireLeaseSql(locked: LockedRowPolicy, condition = 'true'): string {
     const fields = `owner text, now_ms float8, until_ms float8, known_version bigint, known_seed text, versions bigint[],
       max_bytes float8, max_inbox_bytes float8, omits_journal boolean, omits_inbox boolean`;
     const isUnknown = '(g.omits_journal OR (w.write_version = g.known_version AND w.seed = g.known_seed)) IS NOT TRUE';
-    const visible = `(SELECT ARRAY[v.write_version, v.last_event, num_nonnulls(v.owner)]
+    const visible = `(SELECT ARRAY[v.write_version, v.last_event, num_nonnulls(v.owner), v.epoch]
       FROM ${this.#workflowsTable} v WHERE v.number = w.number) AS visible`;
     return `WITH ${this.#joinCallsToWorkflowsSql(fields, visible, locked)}
       UPDATE ${this.#workflowsTable} w SET epoch = ${NEXT_LEASE_EPOCH_SQL}, owner = g.owner, until_ms = g.until_ms, wake_ms = g.until_ms
       FROM given g WHERE w.number = g.number AND ${IS_UNFINISHED_SQL} AND w.until_ms <= g.now_ms
-        AND (g.versions IS NULL OR w.version = ANY (g.versions))
+        AND (g.versions IS NULL OR w.version = ANY (g.versions)) AND ${condition}
       RETURNING ${SET_TCP_USER_TIMEOUT_SQL}, w.key, w.number, w.epoch, w.write_version, ${RECORD_COLUMNS},
         ${selectInboxSql(this.#eventsTable, 'w.number AND g.omits_inbox IS NOT TRUE', 'g.max_inbox_bytes')},
-        g.visible[1:2] = ARRAY[w.write_version, w.last_event] AS is_current,
-        g.visible[1] = w.write_version AND g.visible[3] = 1 AS was_taken_over,
+        (g.visible[1:2] = ARRAY[w.write_version, w.last_event])::text AS is_current,
+        (g.visible[1] = w.write_version AND g.visible[3] = 1)::text AS was_taken_over,
         ${selectJournalSql(this.#journalTable, 'w.number', 'g.max_bytes', isUnknown)}`;
   }
 
@@ -288,7 +310,8 @@ export class WorkflowBatchStatements {
     const fields = `epoch bigint, write_version bigint, entries text, consumed bigint[], seen bigint, wake_ms float8,
       status text, waits text, error text, result text, ended_ms float8, run_started_ms float8, input text, seed text,
       version bigint, sender text, message_ids text[], messages text[], beginning text, attributes text[],
-      keeps_inbox boolean, unless_new_event boolean, last_consumed bigint, batches text[]`;
+      keeps_inbox boolean, unless_new_event boolean, last_consumed bigint, batches text[],
+      claim_owner text, claim_until_ms float8, held_ids text[]`;
     const events = `${this.#eventsTable} e WHERE e.workflow = w.number`;
     const handled = `CASE WHEN c.seen IS NOT NULL AND NOT EXISTS (
         SELECT 1 FROM ${events} AND e.event IS NOT NULL AND e.seq > c.seen AND e.seq <> ALL (c.consumed))
@@ -301,6 +324,7 @@ export class WorkflowBatchStatements {
     const nextRun = `, run = w.run + num_nonnulls(g.seed), run_started_ms = coalesce(g.run_started_ms, w.run_started_ms),
       seed = coalesce(g.seed, w.seed), version = coalesce(g.version, w.version),
       input = CASE WHEN g.seed IS NULL THEN w.input ELSE g.input END`;
+    const claimedCount = ', (SELECT count(owner) FROM sends WHERE workflow = written.number)::text AS claimed_count';
     return `WITH ${this.#joinCallsToWorkflowsSql(fields, handled, locked)},
       written AS (UPDATE ${this.#workflowsTable} w
         SET status = g.status, waits = g.waits, result = g.result, ended_ms = g.ended_ms,
@@ -317,6 +341,7 @@ export class WorkflowBatchStatements {
       ${insertInOrderSql('added', this.#journalTable, ['workflow', 'entry'], SELECT_ENTRIES_SQL[source])}
       SELECT key, was_released::text,
         CASE WHEN keeps_inbox AND last_event <= handled THEN '0' ELSE last_event::text END AS last_event
+        ${parts.includes('outgoing') ? claimedCount : ''}
       FROM written`;
   }
 
@@ -357,12 +382,23 @@ export class WorkflowBatchStatements {
         return insertInOrderSql(
           'sends',
           this.#outgoingMessagesTable,
-          ['workflow', 'key', 'message_id', 'message'],
-          `SELECT w.number, w.sender, m.id, m.message
-          FROM written w, unnest(w.message_ids, w.messages) WITH ORDINALITY AS m (id, message, place)
+          ['workflow', 'key', 'message_id', 'message', 'owner', 'until_ms'],
+          `SELECT w.number, w.sender, m.id, m.message, claim.owner, coalesce(claim.until_ms, 0)
+          FROM written w LEFT JOIN LATERAL (${this.#earlyClaimSql()}) claim ON true,
+            unnest(w.message_ids, w.messages) WITH ORDINALITY AS m (id, message, place)
           ORDER BY w.number, m.place ON CONFLICT (message_id) DO NOTHING`,
         );
     }
+  }
+
+  /**
+   * Returns a row if the write `w` may claim its messages. Unlike `leaseOutgoingMessages`, it needs no lock, because no
+   * other transaction sees them before they have their owner. The order makes the planner use the workflow's index.
+   */
+  #earlyClaimSql(): string {
+    return `SELECT w.claim_owner AS owner, w.claim_until_ms AS until_ms WHERE w.claim_owner IS NOT NULL AND (
+      SELECT 1 FROM ${this.#outgoingMessagesTable} o WHERE o.workflow = ANY (ARRAY[w.number]) AND o.message_id <> ALL (w.held_ids)
+      ORDER BY o.workflow, o.seq LIMIT 1) IS NULL OFFSET 0`;
   }
 
   /** The calls, with the `number` of their workflow and the column `extra`. */

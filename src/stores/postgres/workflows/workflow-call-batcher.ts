@@ -4,6 +4,7 @@ import { endsWithin } from '../../../core/base/waits.js';
 import { CallBatcher } from '../database/call-batcher.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
+import type { Riders } from '../database/prepared-statements.js';
 import type { WorkflowCall } from './workflow-calls.js';
 import {
   WorkflowBatchStatements,
@@ -109,7 +110,7 @@ export class WorkflowCallBatcher {
 
   async #query(operation: BatchableOperation, calls: readonly WorkflowCall[], locked: LockedRowPolicy): Promise<Rows> {
     const { doing } = SETTINGS_BY_OPERATION[operation];
-    const values = [`[${calls.map(({ argumentsJson }) => argumentsJson).join()}]`];
+    const values = [toJsonArray(calls)];
     const largeValue = calls[0]?.largeValue;
     let source: ValueSource = 'calls';
     if (largeValue !== undefined) {
@@ -120,16 +121,29 @@ export class WorkflowCallBatcher {
     const text = this.#statements.sqlFor(operation, calls, locked, source);
     const lockNames = calls.filter(({ locksKey }) => locksKey === true).map(({ key }) => key);
     const notification = calls.length === 1 ? calls[0]?.notification : undefined;
+    const followUp = this.#earlyLeasesOf(calls);
     if (lockNames.length === 0) {
-      const { rows } = await (notification === undefined
+      const { rows } = await (notification === undefined && followUp === undefined
         ? this.#database.preparedQuery(doing, text, values)
-        : this.#database.notifyingQuery(doing, text, values, notification));
+        : this.#database.queryWithRiders(doing, text, values, { notification, followUp }));
       return rows;
     }
     const lockTimeoutMs = locked === 'skip' ? GROUP_LOCK_TIMEOUT_MS : undefined;
     const settings = source === 'lz4Parameter' ? ['default_toast_compression = lz4'] : [];
-    const statement = { text, values, lockNames, lockTimeoutMs, settings, isPrepared: true, notification };
+    const statement = { text, values, lockNames, lockTimeoutMs, settings, isPrepared: true, notification, followUp };
     return (await this.#database.lockedQuery(doing, statement)).rows;
+  }
+
+  #earlyLeasesOf(calls: readonly WorkflowCall[]): Riders['followUp'] {
+    const leases = calls.flatMap(({ earlyLease }) => earlyLease ?? []);
+    if (leases.length === 0) return undefined;
+    return {
+      text: this.#statements.earlyLeaseSql,
+      values: [toJsonArray(leases)],
+      onRows(rows) {
+        for (const row of rows) calls.find(({ key }) => key === row['key'])?.earlyLease?.onRow(row);
+      },
+    };
   }
 
   async #findLz4(doing: string): Promise<boolean> {
@@ -141,4 +155,8 @@ export class WorkflowCallBatcher {
       throw error;
     }
   }
+}
+
+function toJsonArray(calls: readonly Pick<WorkflowCall, 'argumentsJson'>[]): string {
+  return `[${calls.map(({ argumentsJson }) => argumentsJson).join()}]`;
 }

@@ -2,6 +2,7 @@
 // no infinite numbers.
 import { toStorableText } from '../../../core/records/stored-text.js';
 import { hasEnded } from '../../../core/records/workflow-journal.js';
+import type { ClaimOffer, EarlyWrite, LeaseOffer } from '../../../ports/early-calls.js';
 import type { WorkflowState } from '../../../ports/workflow-state.js';
 import type {
   AcquireRequest,
@@ -13,6 +14,7 @@ import type {
 } from '../../../ports/workflow-store.js';
 import { MAX_GROUPED_CALL_JSON_LENGTH, type GroupedCall } from '../database/call-batcher.js';
 import { toIndexableKey } from '../database/indexable-key.js';
+import type { PostgresRow } from '../database/postgres-client.js';
 import type { TrailingNotification } from '../database/prepared-statements.js';
 import {
   toAttributeIndexKey,
@@ -23,8 +25,16 @@ import {
   isHashedKey,
 } from './workflow-rows.js';
 
+/** An early lease reads no longer journal or inbox, which its owner may have cached, or be unable to hold. */
+const MAX_EARLY_READ_BYTES = 16 * 1_024;
+
 /** The optional parts of the write statement. */
 export type OptionalWriteClause = 'events' | 'continued' | 'outgoing' | 'attributes' | 'stream';
+
+export interface EarlyLeaseCall {
+  readonly argumentsJson: string;
+  onRow(row: PostgresRow): void;
+}
 
 export interface WorkflowCall extends GroupedCall {
   /** An input or entries that are too large for a group. As a parameter of its own, the JSON is not escaped again. */
@@ -35,6 +45,8 @@ export interface WorkflowCall extends GroupedCall {
   readonly maxGroupWaitMs?: number;
   /** Used only if the call runs alone. The calls of a group share a later statement for their notifications. */
   readonly notification?: TrailingNotification | undefined;
+  /** Leases the workflow in the transaction of this start or event. */
+  readonly earlyLease?: EarlyLeaseCall | undefined;
   readonly neededWriteClauses?: Readonly<Record<OptionalWriteClause, boolean>>;
 }
 
@@ -95,6 +107,13 @@ export function buildAcquireLeaseCall(key: WorkflowKey, request: AcquireRequest)
   });
 }
 
+export function withEarlyLease(call: WorkflowCall, key: WorkflowKey, offer: LeaseOffer | undefined): WorkflowCall {
+  if (offer === undefined) return call;
+  const request = { ...offer.request, maxJournalBytes: MAX_EARLY_READ_BYTES, maxInboxBytes: MAX_EARLY_READ_BYTES };
+  const { argumentsJson } = buildAcquireLeaseCall(key, request);
+  return { ...call, earlyLease: { argumentsJson, onRow: (answer) => offer.onGranted({ request, answer }) } };
+}
+
 export function changesBeginning({ attributes, movedStart }: WorkflowWrite): boolean {
   return attributes !== undefined || movedStart !== undefined;
 }
@@ -110,7 +129,7 @@ function changedBeginningColumns({ attributes, movedStart }: WorkflowWrite, begi
 }
 
 /** @param beginning the current value of that column, if the write changes it */
-export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning: string = '{}'): WorkflowCall {
+export function buildWriteCall(key: WorkflowKey, write: EarlyWrite, beginning: string = '{}'): WorkflowCall {
   const { change, consumed, outgoing, release, movedStart, keepsInbox, unlessNewEvent, streamBatches } = write;
   const continued = change.status === 'continued';
   const ends = !continued && hasEnded(change.status);
@@ -132,6 +151,7 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
       sender: serializeWorkflowKey(key),
       message_ids: outgoing.map(({ messageId }) => toIndexableKey(messageId)),
       messages: outgoing.map(({ messageId, message }) => JSON.stringify({ messageId, message })),
+      ...(write.claimOffer && claimFields(write.claimOffer)),
     }),
   });
   const parts = {
@@ -143,6 +163,14 @@ export function buildWriteCall(key: WorkflowKey, write: WorkflowWrite, beginning
     stream: streamBatches !== undefined,
   };
   return { key: call.key, argumentsJson: call.argumentsJson, neededWriteClauses: parts, largeValue };
+}
+
+function claimFields({ owner, nowMs, leaseMs, heldMessageIds }: ClaimOffer): Record<string, unknown> {
+  return {
+    claim_owner: toStorableText(owner),
+    claim_until_ms: String(nowMs + leaseMs),
+    held_ids: heldMessageIds.map(toIndexableKey),
+  };
 }
 
 /** Readers join the rows of a journal with commas, so one row can hold all entries of a write. */

@@ -11,17 +11,11 @@ import type {
 import { toStorableText } from '../../../core/records/stored-text.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
-import { HAS_INBOX_SQL, wakeForEventSql } from './workflow-batch-statements.js';
+import { HAS_INBOX_SQL, SKIP_FLUSH_SQL, wakeForEventSql } from './workflow-batch-statements.js';
 import { selectInboxSql, selectJournalSql, serializeWorkflowKey, toWorkflowIndexKey } from './workflow-rows.js';
 
 /** A claim compares each row with all of these, which must cost less than the lookup that it saves. */
 const MAX_REMEMBERED_BLOCKED_WORKFLOWS = 64;
-
-/**
- * An SQL expression that lets the commit return before it is on disk. Only for the outbox: a claim that a server crash
- * forgets is like one that has expired, and a forgotten deletion repeats a message with its id, as a worker's crash does.
- */
-const SKIP_FLUSH_SQL = `set_config('synchronous_commit', 'off', true)`;
 
 export interface Statement {
   readonly text: string;

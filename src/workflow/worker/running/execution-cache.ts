@@ -34,6 +34,10 @@ export class ExecutionCache {
     this.#entries.set(workflowKeyString(key), { execution, known }, { size: Math.max(1, execution.bytes) });
   }
 
+  knownVersionOf(key: WorkflowKey): KnownWorkflow | undefined {
+    return this.#entries.peek(workflowKeyString(key))?.known;
+  }
+
   /** Removes the entry for exclusive use. It is current only if the store reports the same version. */
   take(key: WorkflowKey): CachedExecution | undefined {
     const text = workflowKeyString(key);
