@@ -40,6 +40,7 @@ import { cancelOnBenchmark } from './workflow/cancel-on-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
 import { longHistoryBenchmark } from './workflow/long-history-benchmark.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
+import { stepMessageBenchmark } from './workflow/step-message-benchmark.js';
 import { streamBenchmark } from './workflow/stream-benchmark.js';
 import { workflowBenchmark } from './workflow/workflow-benchmark.js';
 import { workflowSleepersBenchmark } from './workflow/workflow-sleepers-benchmark.js';
@@ -82,6 +83,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   workflowBenchmark,
   workflowSleepersBenchmark,
   streamBenchmark,
+  stepMessageBenchmark,
   cancelAllBenchmark,
   cancelOnBenchmark,
   longHistoryBenchmark,

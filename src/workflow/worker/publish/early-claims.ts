@@ -6,6 +6,9 @@
 import type { ClaimOffer } from '../../../ports/early-calls.js';
 import type { LeaseRequest, TakenOutgoing, WorkflowKey } from '../../../ports/workflow-store.js';
 
+/** A crash repeats the published messages that are not deleted yet. */
+const MAX_UNDELETED_ROWS = 16;
+
 export interface ClaimedRows {
   readonly rows: readonly TakenOutgoing[];
   /** After this time, another worker may claim them. */
@@ -19,6 +22,7 @@ export interface EarlyClaim {
 }
 
 interface ClaimingWrite {
+  readonly key: WorkflowKey;
   readonly rowCount: number;
   /** An ordinary claim can return the rows of a write before the write's own answer arrives. */
   readonly takenIds: Set<string>;
@@ -32,6 +36,8 @@ export class EarlyClaims {
   #waiting: ClaimedRows[] = [];
   /** The rows that the relay is publishing or deleting. */
   #inRound: readonly TakenOutgoing[] = [];
+  /** Published in earlier rounds. */
+  #undeleted: readonly TakenOutgoing[] = [];
 
   /** @param maxRows applies to the rows that wait, together with those of the writes in flight */
   constructor(maxRows: number, onWriteEnded: (hasClaimed: boolean) => void) {
@@ -43,11 +49,15 @@ export class EarlyClaims {
     return this.#waiting.reduce((sum, { rows }) => sum + rows.length, 0);
   }
 
+  get undeletedIds(): readonly string[] {
+    return this.#undeleted.map(({ messageId }) => messageId);
+  }
+
   /** Returns undefined if the relay has no room for the rows, so that other workers can take them. */
   offer(key: WorkflowKey, rowCount: number, lease: LeaseRequest): EarlyClaim | undefined {
     const comingCount = this.#writes.values().reduce((sum, write) => sum + write.rowCount, 0);
     if (this.waitingRowCount + comingCount + rowCount > this.#maxRows) return undefined;
-    const write = { rowCount, takenIds: new Set<string>() };
+    const write = { key, rowCount, takenIds: new Set<string>() };
     this.#writes.add(write);
     return {
       offer: { ...lease, heldMessageIds: this.#heldIdsOf(key) },
@@ -70,17 +80,40 @@ export class EarlyClaims {
     this.#waiting = this.#waiting.flatMap((claim) => without(claim, ids));
   }
 
-  /** @returns whether it has forgotten waiting rows, which now need an ordinary claim */
+  /**
+   * Leaves the deletion of a published round to the next, if its workflows are writing more rows here. Any other workflow
+   * may go on in another worker, whose rows would wait behind these.
+   * @returns false if the rows must be deleted now
+   */
+  postponeDeletion(): boolean {
+    const published = [...this.#undeleted, ...this.#inRound];
+    const coming = [...this.#writes, ...this.#waitingRows];
+    const hasMore = (row: TakenOutgoing): boolean => coming.some(({ key }) => isSameKey(key, row.key));
+    if (published.length > MAX_UNDELETED_ROWS || !published.every(hasMore)) return false;
+    this.#undeleted = published;
+    this.#inRound = [];
+    return true;
+  }
+
+  /**
+   * Call it once the published rows are deleted, or that has failed.
+   * @returns whether it has forgotten waiting rows, which now need an ordinary claim
+   */
   endRound(isComplete: boolean): boolean {
     this.#inRound = [];
+    this.#undeleted = [];
     if (isComplete) return false;
     this.#writes.clear();
     return this.#waiting.splice(0).length > 0;
   }
 
-  #heldIdsOf({ name, id }: WorkflowKey): readonly string[] {
-    const held = [...this.#inRound, ...this.#waiting.flatMap(({ rows }) => rows)];
-    return held.filter(({ key }) => key.id === id && key.name === name).map(({ messageId }) => messageId);
+  get #waitingRows(): readonly TakenOutgoing[] {
+    return this.#waiting.flatMap(({ rows }) => rows);
+  }
+
+  #heldIdsOf(key: WorkflowKey): readonly string[] {
+    const held = [...this.#undeleted, ...this.#inRound, ...this.#waitingRows];
+    return held.filter((row) => isSameKey(row.key, key)).map(({ messageId }) => messageId);
   }
 
   #endWrite(write: ClaimingWrite, rows: readonly TakenOutgoing[] | undefined, untilMs: number): void {
@@ -89,6 +122,10 @@ export class EarlyClaims {
     if (hasClaimed) this.#waiting.push(...without({ rows, untilMs }, write.takenIds));
     this.#onWriteEnded(hasClaimed);
   }
+}
+
+function isSameKey(one: WorkflowKey, other: WorkflowKey): boolean {
+  return one.id === other.id && one.name === other.name;
 }
 
 /** Returns no claim if no row is left. */
