@@ -1,6 +1,6 @@
 // What one workflow costs, from a client's call to its result. The counts are exact: more work is slower, and a missing
 // flush may be a lost guarantee.
-import { Runtime, consoleLogger, defineHandler, topic } from 'pulsework';
+import { Runtime, consoleLogger, defineHandler, success, topic } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import {
@@ -31,11 +31,13 @@ const BUDGETS = {
   trigger: { roundTrips: 9, flushes: 6, messages: 1 },
   child: { roundTrips: 16, flushes: 10, messages: 0 },
   remote: { roundTrips: 11, flushes: 7, messages: 2 },
+  'twenty-messages': { roundTrips: 0, flushes: 22, messages: 20 },
   stream: { roundTrips: 24, flushes: 7, messages: 0 },
 };
 
 const orders = topic('orders', { payload: z.string() });
 const charges = topic('charges', { payload: z.string() });
+const takings = topic('takings', { payload: z.number() });
 const charge = defineHandler({
   name: 'charge',
   source: charges,
@@ -82,6 +84,12 @@ function defineShapes({ clock }: Lockstep) {
       name: 'remote',
       publishes: [charges],
       run: (flow) => flow.step('charge', { topic: charges, input: 'x', result: z.number() }, { timeoutMs: 600_000 }),
+    }),
+    defineWorkflow({
+      ...common,
+      name: 'twenty-messages',
+      publishes: [takings],
+      run: chain(20, () => success(takings.message(1))),
     }),
     defineWorkflow({
       ...common,

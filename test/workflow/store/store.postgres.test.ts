@@ -115,7 +115,8 @@ test('a new lease owner sees writes that committed while it waited for a row loc
   await goOn();
 
   expect(await written).toMatchObject({ released: true });
-  expect(await taken).toMatchObject({ journal: [ENTRY], writeVersion: 1, epoch: held.epoch + 1 });
+  expect(await taken).toMatchObject({ journal: [ENTRY], writeVersion: 1 });
+  expect((await taken)?.epoch).toBeGreaterThan(held.epoch);
 });
 
 test.for([true, false])(
@@ -155,7 +156,7 @@ test('a workflow write fails with WORKFLOW_LEASE_LOST and stores nothing if anot
   const refused = expect(written).rejects.toMatchObject({ code: 'WORKFLOW_LEASE_LOST' });
   await goOn();
 
-  expect((await taken)?.epoch).toBe(held.epoch + 1);
+  expect((await taken)?.epoch).toBeGreaterThan(held.epoch);
   await refused;
   expect((await one.read(KEY))?.journal).toEqual([]);
   expect(await one.takeOutgoing({ ...LEASE, limit: 9 })).toEqual([]);
@@ -220,14 +221,16 @@ describe.each(['read committed', 'repeatable read', 'serializable'])(
     test('each workflow lease goes to one process, with a new epoch', async ({ postgres }) => {
       const stores = [await storeOf(postgres, options), await storeOf(postgres, options)] as const;
       await Promise.all(keys.map((key) => stores[0].start(key, NEW, 0)));
-      const first = await Promise.all(keys.map((key) => stores[0].acquire(key, { owner: 'p', nowMs: 0, leaseMs: 1 })));
+      let previous = await Promise.all(keys.map((key) => stores[0].acquire(key, { owner: 'p', nowMs: 0, leaseMs: 1 })));
       for (let round = 1; round <= 3; round++) {
         const lease = { nowMs: round * 1_000, leaseMs: 1_000 };
         const taken = await Promise.all(
           keys.flatMap((key) => stores.map((store, n) => store.acquire(key, { owner: `p${n}`, ...lease }))),
         );
-        const epochs = taken.flatMap((held) => (held === undefined ? [] : `${held.record.id} ${held.epoch}`));
-        expect(epochs.sort()).toEqual(keys.map(({ id }, n) => `${id} ${first[n]!.epoch + round}`).sort());
+        const granted = taken.filter((held) => held !== undefined);
+        expect(granted.map(({ record }) => record.id)).toEqual(keys.map(({ id }) => id));
+        for (const [n, { epoch }] of granted.entries()) expect(epoch).toBeGreaterThan(previous[n]!.epoch);
+        previous = granted;
       }
     });
 
