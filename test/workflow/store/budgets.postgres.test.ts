@@ -22,17 +22,17 @@ import { eventually } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 
 const BUDGETS = {
-  'three-steps': { roundTrips: 8, flushes: 6, messages: 0 },
-  'three-slow-steps': { roundTrips: 11, flushes: 6, messages: 0 },
-  'twenty-steps': { roundTrips: 25, flushes: 23, messages: 0 },
-  'results-of-1-kb': { roundTrips: 8, flushes: 6, messages: 0 },
-  'results-of-100-kb': { roundTrips: 9, flushes: 6, messages: 0 },
-  signal: { roundTrips: 7, flushes: 4, messages: 0 },
-  trigger: { roundTrips: 9, flushes: 6, messages: 1 },
-  child: { roundTrips: 16, flushes: 10, messages: 0 },
-  remote: { roundTrips: 11, flushes: 7, messages: 2 },
+  'three-steps': { roundTrips: 8, flushes: 5, messages: 0 },
+  'three-slow-steps': { roundTrips: 11, flushes: 5, messages: 0 },
+  'twenty-steps': { roundTrips: 25, flushes: 22, messages: 0 },
+  'results-of-1-kb': { roundTrips: 8, flushes: 5, messages: 0 },
+  'results-of-100-kb': { roundTrips: 9, flushes: 5, messages: 0 },
+  signal: { roundTrips: 7, flushes: 3, messages: 0 },
+  trigger: { roundTrips: 8, flushes: 5, messages: 1 },
+  child: { roundTrips: 12, flushes: 7, messages: 0 },
+  remote: { roundTrips: 10, flushes: 5, messages: 2 },
   'twenty-messages': { roundTrips: 0, flushes: 22, messages: 20 },
-  stream: { roundTrips: 24, flushes: 7, messages: 0 },
+  stream: { roundTrips: 24, flushes: 6, messages: 0 },
 };
 
 const orders = topic('orders', { payload: z.string() });

@@ -87,7 +87,8 @@ async function untilReleased({ pool, schema }: PostgresPlace): Promise<void> {
   ).toBe(0);
 }
 
-test('a caller in the worker waits for 6 round trips, and a child adds 5', async ({ postgres }) => {
+// Nothing waits for the first read of the result, or for the relay's two deletions.
+test('a workflow that starts in its worker takes 7 round trips, and 13 with a child', async ({ postgres }) => {
   const lockstep = new Lockstep(postgres);
   const { clock } = lockstep;
   const store = postgresWorkflowStore({ pool: lockstep.newPool(), schema: postgres.schema, clock });
@@ -110,7 +111,7 @@ test('a caller in the worker waits for 6 round trips, and a child adds 5', async
   const counts = [await measure('leaf', 'alone'), await measure('parent', 'counted')];
   await lockstep.run(() => runtime.close().then(() => store.close()));
 
-  expect(counts).toEqual([6, 11]);
+  expect(counts).toEqual([7, 13]);
 });
 
 test.for([
@@ -128,12 +129,12 @@ test.for([
 
   const handle = await worker.workflows.start('order', { id: 'first', input: null });
   await untilReleased(postgres);
-  await handle.signal('paid', 'secret');
-  expect(await handle.result()).toBe('secret');
+  await handle.signal('paid', 'by card');
+  expect(await handle.result()).toBe('by card');
 
   // The first scan may still find the order, and an event needs no lease while the order is active.
   expect((await readLeases()).filter((isEarly) => isEarly).length).toBeGreaterThanOrEqual(3);
-  const stored = await postgres.pool.query(`SELECT FROM ${postgres.schema}.workflow w WHERE w::text LIKE '%"secret"%'`);
+  const stored = await postgres.pool.query(`SELECT FROM ${postgres.schema}.workflow w WHERE w::text LIKE '%by card%'`);
   expect(stored.rowCount === 0).toBe(workflowCodec !== undefined);
   shop.steps.length = 0;
   await shop.expectOrdersToComplete([
