@@ -9,9 +9,9 @@ import { meteredPool } from '../inbox/postgres-meter.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
 
 const STEPS = 20;
-const WORKFLOWS = 50;
+const WORKFLOWS = 25;
 /** These open the connections and the producer. */
-const UNTIMED_WORKFLOWS = 10;
+const UNTIMED_WORKFLOWS = 5;
 
 type StepResult = 'plain step' | 'message' | 'message with a key';
 

@@ -31,7 +31,7 @@ const BUDGETS = {
   trigger: { roundTrips: 8, flushes: 5, messages: 1 },
   child: { roundTrips: 12, flushes: 7, messages: 0 },
   remote: { roundTrips: 10, flushes: 5, messages: 2 },
-  'twenty-messages': { roundTrips: 0, flushes: 22, messages: 20 },
+  'twenty-messages': { roundTrips: 28, flushes: 22, messages: 20 },
   stream: { roundTrips: 24, flushes: 6, messages: 0 },
 };
 

@@ -18,9 +18,16 @@ import { SILENT_LOGGER } from '../../support/workflow/worker-parts.js';
 
 const LEASE_MS = 30_000;
 
+/** Its time stands still, but its turns are real, like the calls of the store. */
+class StillClock extends FakeClock {
+  override nextTurn(run: () => void): void {
+    setImmediate(run);
+  }
+}
+
 /** Each message is published to the topic `WORKFLOW/NUMBER`. */
 async function openOutbox({ pool, schema }: PostgresPlace, publish: RelayOptions['publish']) {
-  const clock = new FakeClock(0);
+  const clock = new StillClock(0);
   const store = closedAfterTest(postgresWorkflowStore({ pool, schema }));
   await store.open();
   const records = WorkflowRecords.of(store, { clock });
