@@ -20,7 +20,7 @@ import type { RunFacts, RunRequests, WorkflowRow } from './workflow-views.js';
 const MAX_STUCK_STEPS_SHOWN = 20;
 const QUERY_TIMEOUT_MS = seconds(10);
 
-const NO_REQUESTS: RunRequests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
+export const NO_REQUESTS: RunRequests = { isPaused: false, hasPendingResume: false, cancellation: undefined };
 
 export async function runFactsOf(operations: WorkflowOperations, record: WorkflowRecord): Promise<RunFacts> {
   const state = await operations.clientFor(record.name).stateOf(record);

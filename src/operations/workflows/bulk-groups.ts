@@ -1,16 +1,20 @@
-// Works on the workflows of a bulk command in groups, so that their store calls share round trips and commits.
+// Works on the workflows of a list or a bulk command in groups, so that their store calls share round trips and commits.
 import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
 import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 import { MAX_GROUPED_READ_BYTES } from '../../workflow/records/runs.js';
-import type { WorkflowOperations } from './workflow-operations.js';
 
 /** The PostgreSQL store puts this many calls in one statement. */
 const GROUP_SIZE = 32;
 
 type Act<Workflow, Result> = (workflow: Workflow) => Promise<Result>;
 /** Whether a small workflow must not be worked on beside others. */
-export type RunsAlone = (operations: WorkflowOperations, key: WorkflowKey) => Promise<boolean>;
+export type RunsAlone = (key: WorkflowKey) => Promise<boolean>;
+
+export interface WorkflowSizes {
+  /** The bytes that reading the whole workflow would load. */
+  measure(key: WorkflowKey): Promise<number>;
+}
 
 /**
  * Yields the results of each group in the order of `workflows`. No call is running while the consumer has the results,
@@ -18,13 +22,13 @@ export type RunsAlone = (operations: WorkflowOperations, key: WorkflowKey) => Pr
  * @throws the first error of a group, after yielding the results of its other calls
  */
 export async function* mapInGroups<Workflow extends WorkflowKey, Result>(
-  operations: WorkflowOperations,
+  sizes: WorkflowSizes,
   workflows: Iterable<Workflow> | AsyncIterable<Workflow>,
   act: Act<Workflow, Result>,
   runsAlone?: RunsAlone,
 ): AsyncGenerator<readonly Result[]> {
   for await (const group of groupsOf(workflows, GROUP_SIZE)) {
-    for (const part of await splitGroup(operations, group, runsAlone)) {
+    for (const part of await splitGroup(sizes, group, runsAlone)) {
       const outcomes = await Promise.allSettled(part.map((workflow) => act(workflow)));
       yield outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
@@ -46,7 +50,7 @@ async function* groupsOf<Item>(items: Iterable<Item> | AsyncIterable<Item>, size
  * The parts keep their order, so that a queued run is cancelled before an older one frees its slot.
  */
 async function splitGroup<Workflow extends WorkflowKey>(
-  operations: WorkflowOperations,
+  sizes: WorkflowSizes,
   group: readonly Workflow[],
   runsAlone: RunsAlone | undefined,
 ): Promise<readonly (readonly Workflow[])[]> {
@@ -55,8 +59,8 @@ async function splitGroup<Workflow extends WorkflowKey>(
   const needsOwnPart = async (workflow: Workflow, index: number): Promise<boolean> => {
     if (keys.indexOf(workflowKeyString(workflow)) < index) return true;
     // The call itself reports a damaged workflow.
-    const size = (await operations.measure(workflow).catch(ignoreDamagedOrUnreadable)) ?? Infinity;
-    return size > MAX_GROUPED_READ_BYTES || (await runsAlone?.(operations, workflow)) === true;
+    const size = (await sizes.measure(workflow).catch(ignoreDamagedOrUnreadable)) ?? Infinity;
+    return size > MAX_GROUPED_READ_BYTES || (await runsAlone?.(workflow)) === true;
   };
   const hasOwnPart = await Promise.all(group.map(needsOwnPart));
   const parts: Workflow[][] = [];

@@ -53,7 +53,9 @@ export async function previewRetries(
   const previewOrRefuse = (workflow: SelectedWorkflow): Promise<Preview | Refusal> =>
     previewRetry(operations, workflow, memo).catch((error: unknown) => refuse(workflow, error));
   const outcomes: (Preview | Refusal)[] = [];
-  for await (const group of mapInGroups(operations, selected, previewOrRefuse, retriesAlone)) {
+  for await (const group of mapInGroups(operations, selected, previewOrRefuse, (key) =>
+    retriesAlone(operations, key),
+  )) {
     outcomes.push(...group);
     if (outcomes.length < selected.length) onProgress(outcomes.length);
   }
