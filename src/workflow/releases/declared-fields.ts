@@ -7,6 +7,8 @@ import type { WorkflowRecord } from '../../ports/workflow-store.js';
 import { fieldsOfSchema, type FieldTree } from '../values/schema-shape.js';
 import { isContainer } from '../values/value-paths.js';
 
+type Fields = Readonly<Record<string, unknown>>;
+
 interface Contract {
   readonly input?: StandardSchemaV1 | undefined;
   readonly version?: number | undefined;
@@ -16,9 +18,8 @@ interface Contract {
 export function declaredFieldsOf(contract: Contract | undefined, input: unknown): DeclaredFields | undefined {
   const { input: schema, version } = contract ?? {};
   if (schema === undefined || version === undefined) return undefined;
-  const paths = new Set<string>();
-  addDeclaredPaths(paths, '', input, fieldsOfSchema(schema).fields);
-  return paths.size === 0 ? undefined : { version, paths: [...paths] };
+  const paths = listDeclaredPaths('', [input], fieldsOfSchema(schema).fields);
+  return paths.length === 0 ? undefined : { version, paths: [...new Set(paths)] };
 }
 
 /** Returns the fields that the sender of a run has declared, and `schema` does not. */
@@ -31,17 +32,24 @@ export function findUnknownDeclaredPaths(
   return declaredFields.paths.filter((path) => !known.has(path));
 }
 
-function addDeclaredPaths(paths: Set<string>, parent: string, value: unknown, declared: FieldTree): void {
-  const fields = Object.entries(declared);
-  if (fields.length === 0 || !isContainer(value)) return;
-  if (Array.isArray(value)) {
-    for (const item of value) addDeclaredPaths(paths, parent, item, declared);
-    return;
-  }
-  for (const [name, inner] of fields) {
-    if (!Object.hasOwn(value, name)) continue;
+/** Takes one declared field at a time, so that the items of a large array share the work for each path. */
+function listDeclaredPaths(parent: string, values: readonly unknown[], declared: FieldTree): readonly string[] {
+  const objects = objectsIn(values);
+  return Object.entries(declared).flatMap(([name, inner]) => {
+    const hasField = (object: Fields): boolean => Object.hasOwn(object, name);
+    if (!objects.some(hasField)) return [];
     const path = fieldPath(parent, name);
-    paths.add(path);
-    addDeclaredPaths(paths, path, value[name], inner);
+    if (Object.keys(inner).length === 0) return [path];
+    const parts = objects.filter(hasField).map((object) => object[name]);
+    return [path, ...listDeclaredPaths(path, parts, inner)];
+  });
+}
+
+/** The items of an array have the path of that array, at any depth. */
+function objectsIn(values: readonly unknown[], found: Fields[] = []): readonly Fields[] {
+  for (const value of values) {
+    if (Array.isArray(value)) objectsIn(value, found);
+    else if (isContainer(value)) found.push(value);
   }
+  return found;
 }
