@@ -12,6 +12,7 @@ import { orderingWireBenchmark } from './wire/ordering-wire-benchmark.js';
 import { postgresInboxBenchmarks } from './inbox/postgres-benchmarks.js';
 import { recoveryBenchmark } from './broker/recovery-benchmark.js';
 import { relayBenchmarks } from './outbox/relay-benchmark.js';
+import { reloadBenchmarks } from './package/reload-benchmark.js';
 import { routingBenchmark } from './runtime/routing-benchmark.js';
 import { runtimeBenchmark } from './runtime/runtime-benchmark.js';
 import { scaleBenchmarks } from './scale/scale-benchmark.js';
@@ -90,4 +91,5 @@ export const BENCHMARKS: readonly Benchmark[] = [
   rehearseBenchmark,
   ...scaleBenchmarks,
   startupBenchmark,
+  ...reloadBenchmarks,
 ];

@@ -7,7 +7,8 @@ import { toError } from '../core/base/errors.js';
 import { systemProcessSignals } from '../system/process-signals.js';
 import { findNodeProblem } from '../system/supported-node.js';
 import { DEV_PROGRAM_ARGUMENT, runDevProgram } from './dev-program.js';
-import { readEnvFile } from './env-file.js';
+import { DEV_SPARE_ARGUMENT } from './dev-spare.js';
+import { loadEnvFile } from './env-file.js';
 import { EXIT } from './exit-codes.js';
 import type { ProcessHost } from './host.js';
 import { importModule } from './import-module.js';
@@ -20,9 +21,13 @@ if (nodeProblem !== undefined) await refuseToStart(nodeProblem);
 
 // A child reads .env itself, so that it sees later edits.
 const inheritedEnv = { ...env };
+if (process.argv[2] === DEV_SPARE_ARGUMENT) {
+  const [, path = ''] = process.argv.splice(2, 2);
+  const { waitAsSpare } = await import('./spare-process.js');
+  await waitAsSpare(process, path);
+}
 try {
-  const settings = await readEnvFile('.env', (message) => stderr.write(`warning: ${message}\n`));
-  for (const [name, value] of Object.entries(settings)) env[name] ??= value;
+  await loadEnvFile(env, (message) => stderr.write(`warning: ${message}\n`));
 } catch (error) {
   await refuseToStart(toError(error).message);
 }
@@ -55,6 +60,7 @@ async function runCommand(commandLine: readonly string[]): Promise<never> {
     stderr,
     signals: systemProcessSignals,
     programPath,
+    nodeOptions: [...process.execArgv, inheritedEnv['NODE_OPTIONS'] ?? ''],
     importModule,
     fork: (args, added, output) =>
       fork(programPath, args, {

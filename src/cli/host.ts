@@ -29,6 +29,8 @@ export interface ProcessHost {
   holdPreloadedListeners?(): () => Promise<unknown>;
   /** The path of the `pulsework` program. */
   readonly programPath: string;
+  /** The options of Node that a child inherits, from the command line and from NODE_OPTIONS. */
+  readonly nodeOptions?: readonly string[] | undefined;
   /**
    * Runs the program in a child process, which shuts down gracefully when it is disconnected.
    * @param output where the child's standard output goes. @default 'stdout'

@@ -23,7 +23,7 @@ export function findLinkedPackages(project: string): string[] {
 }
 
 /** Looks in the parent folders too, as Node does, because workspaces share the `node_modules` of their root. */
-function locatePackage(from: string, name: string): string | undefined {
+export function locatePackage(from: string, name: string): string | undefined {
   const path = join(from, 'node_modules', name);
   if (existsSync(path)) return realpathSync(path);
   return dirname(from) === from ? undefined : locatePackage(dirname(from), name);

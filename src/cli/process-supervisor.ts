@@ -10,9 +10,11 @@ export const DRAIN_DEADLINE_MS = 5_000;
 /** A runtime closes within 2 s of its deadline. */
 const KILL_AFTER_MS = DRAIN_DEADLINE_MS + 3_000;
 
+type Fork = () => ChildProcess | Promise<ChildProcess>;
+
 export class ProcessSupervisor {
   readonly #name: string;
-  readonly #fork: () => ChildProcess;
+  readonly #fork: Fork;
   readonly #out: Output;
   #child: ChildProcess | undefined;
   readonly #restartDebounce: Alarm;
@@ -21,19 +23,24 @@ export class ProcessSupervisor {
   #isClosed = false;
 
   /** @param name what the process is called after "the", such as `worker`. */
-  constructor(name: string, fork: () => ChildProcess, out: Output) {
+  constructor(name: string, fork: Fork, out: Output) {
     this.#name = name;
     this.#fork = fork;
     this.#out = out;
     this.#restartDebounce = new Alarm(systemClock, () => {
       out.printToStderr(`${this.#changedFile} changed; restarting the ${name}`);
-      this.#restartChain = this.#restartChain.then(() => this.#stop()).then(() => this.start());
+      this.#restartChain = this.#restartChain.then(() => this.#stop()).then(() => this.#start());
     });
   }
 
   start(): void {
+    this.#restartChain = this.#restartChain.then(() => this.#start());
+  }
+
+  async #start(): Promise<void> {
     if (this.#isClosed) return;
-    const child = (this.#child = this.#fork());
+    const child = await this.#fork();
+    this.#child = child;
     const ended = (reason: string): void => {
       if (this.#child !== child) return;
       this.#child = undefined;
