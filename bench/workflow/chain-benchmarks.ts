@@ -12,6 +12,7 @@ import { startDbos, startDbosClient, startPulsework, startPulseworkClient } from
 import { runLoad, type Load, type LoadResult } from './chain-load.js';
 import { fillStore } from './full-store.js';
 import { restateProblem, startRestateClient } from './restate-engine.js';
+import { runningEngines } from './running-engines.js';
 import { startTriggeredDbos, startTriggeredPulsework } from './triggered-engines.js';
 import { preparePostgres } from './workflow-places.js';
 
@@ -149,13 +150,29 @@ function variant(name: string, start: StartFleet, load: Load, baseline?: string)
 async function setUp(start: StartFleet, load: Load): Promise<Variant['measure']> {
   const schema = `chain_${randomBytes(6).toString('hex')}`;
   const admin = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: 1 });
-  process.on(
-    'disconnect',
-    () => void admin.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`).finally(() => process.exit()),
-  );
-  const fleet = await start(schema, admin);
+  const starting = start(schema, admin);
+  let currentWork: Promise<unknown> = starting;
+  const tearDown = async (): Promise<void> => {
+    // An interrupted benchmark disconnects in the middle of a round.
+    await currentWork;
+    await runningEngines.disposeAsync();
+    await admin.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`);
+  };
+  process.on('disconnect', () => void tearDown().finally(() => process.exit()));
+  const started = await starting;
+  const fleet: Fleet = async (each) => {
+    await haltIfDisconnected();
+    const results = started(each);
+    currentWork = results;
+    return results.finally(haltIfDisconnected);
+  };
   if (load.inFlight === 1) await fleet(COMPILER_WARM_UP);
   return () => measureRound(fleet, load, admin);
+}
+
+/** Never resolves once the parent is gone, so that no further load begins and no result is sent. */
+function haltIfDisconnected(): Promise<void> {
+  return process.connected ? Promise.resolve() : new Promise(() => undefined);
 }
 
 async function measureRound(fleet: Fleet, load: Load, admin: pg.Pool): Promise<Measurement> {
@@ -196,7 +213,12 @@ function twoProcesses(
 ): StartFleet {
   return async (schema) => {
     const second = fork(new URL('chain-worker.js', import.meta.url), [worker, schema]);
-    second.on('exit', () => process.exit(1));
+    const fail = (): never => process.exit(1);
+    second.on('exit', fail);
+    runningEngines.defer(async () => {
+      second.off('exit', fail).disconnect();
+      await once(second, 'exit');
+    });
     await once(second, 'message');
     const engine = await start(schema);
     return (load) => {

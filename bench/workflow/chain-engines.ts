@@ -8,6 +8,7 @@ import type { WorkflowStore } from '../../src/workflow.js';
 import { loadEntryPoint, type Build } from '../harness/builds.js';
 import { requiredVariable } from '../wire/wire-broker.js';
 import { SHAPES, countOf, step, type Chain, type Engine } from './chain.js';
+import { runningEngines } from './running-engines.js';
 
 const POOL_SIZE = 10;
 const Item = z.object({ sku: z.string(), name: z.string(), cents: z.number(), isListed: z.boolean() });
@@ -29,6 +30,7 @@ export async function connect(schema: string, build: Build): Promise<{ runtime: 
   const { wire } = await loadEntryPoint('wire', build);
   const transport = wire({ serviceUrl: requiredVariable('PULSEWORK_BENCH_URL') });
   const runtime = await core.Runtime.start({ transport, handlers: [], logger: core.consoleLogger({ level: 'warn' }) });
+  runningEngines.defer(async () => void (await runtime.drain()));
   const pool = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: POOL_SIZE });
   return { runtime, store: postgresWorkflowStore({ pool, schema }) };
 }
@@ -90,6 +92,7 @@ export async function launchDbos(DBOS: typeof DbosSdk.DBOS, schema: string): Pro
     logLevel: 'error',
   });
   await DBOS.launch();
+  runningEngines.defer(() => DBOS.shutdown());
 }
 
 /** Also runs the workflows that `startDbosClient` enqueues. */
