@@ -39,6 +39,7 @@ import { throughputBenchmarks } from './worker/throughput-benchmark.js';
 import { cancelAllBenchmark } from './workflow/cancel-all-benchmark.js';
 import { cancelOnBenchmark } from './workflow/cancel-on-benchmark.js';
 import { chainBenchmarks } from './workflow/chain-benchmarks.js';
+import { dashboardReadsBenchmarks } from './workflow/dashboard-reads-benchmark.js';
 import { longHistoryBenchmark } from './workflow/long-history-benchmark.js';
 import { rehearseBenchmark } from './workflow/rehearse-benchmark.js';
 import { stepMessageBenchmark } from './workflow/step-message-benchmark.js';
@@ -87,6 +88,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   stepMessageBenchmark,
   cancelAllBenchmark,
   cancelOnBenchmark,
+  ...dashboardReadsBenchmarks,
   longHistoryBenchmark,
   rehearseBenchmark,
   ...scaleBenchmarks,

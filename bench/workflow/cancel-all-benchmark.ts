@@ -1,7 +1,4 @@
 // The selection and the cancellations of `workflows cancel-all`, on a database that is 1 ms away.
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
-import pg from 'pg';
 import { z } from 'zod';
 import { embedded } from '../../src/embedded.js';
 import { Runtime } from '../../src/index.js';
@@ -9,22 +6,16 @@ import { performAction } from '../../src/operations/workflows/actions.js';
 import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
 import { searchAll, selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
 import { StepsAtRiskFinder } from '../../src/operations/workflows/steps-at-risk.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
-import { postgresWorkflowStore } from '../../src/postgres.js';
-import { WorkflowClient, Workflows, defineWorkflow, type WorkflowStore } from '../../src/workflow.js';
-import { Stopwatch } from '../harness/stopwatch.js';
+import type { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { Workflows, defineWorkflow, type WorkflowStore } from '../../src/workflow.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';
-import { requiredVariable } from '../wire/wire-broker.js';
+import { measureFromAfar, type Command } from './distant-command.js';
 import { untilWaitingFor } from './waiting-workflow.js';
 import { inPlace, preparePostgres } from './workflow-places.js';
 
 const RUNS = Number(process.env['PULSEWORK_BENCH_CANCELLED'] ?? 1_000);
-const DATABASE_DELAY_MS = 1;
 const BASELINE = 'one run at a time';
-
-/** @returns the number of cancelled runs */
-type Command = (operations: WorkflowOperations) => Promise<number>;
 
 const order = defineWorkflow({
   name: 'order',
@@ -50,7 +41,7 @@ function variant(name: string, command: Command): Variant {
   const measure = (): Promise<Measurement> =>
     inPlace('PostgreSQL', async ({ store, location = '' }) => {
       await startOrders(store);
-      return measureFromAfar(location, command);
+      return measureFromAfar({ schema: location, workflow: order, runCount: RUNS }, command);
     });
   return { name, warmUpRounds: 0, measure };
 }
@@ -83,28 +74,4 @@ async function startOrders(store: WorkflowStore): Promise<void> {
     await untilWaitingFor(handle, 'paid');
   }
   await runtime.drain();
-}
-
-async function measureFromAfar(schema: string, command: Command): Promise<Measurement> {
-  const link = fork(new URL('distant-database.js', import.meta.url), [
-    requiredVariable('POSTGRES_URL'),
-    `${DATABASE_DELAY_MS}`,
-  ]);
-  const [connectionString] = (await once(link, 'message')) as [string];
-  const pool = new pg.Pool({ connectionString });
-  let statementCount = 0;
-  pool.on('acquire', () => (statementCount += 1));
-  const runtime = await Runtime.start({ transport: embedded(), handlers: [], logger: silentLogger });
-  try {
-    await WorkflowClient.connect({ runtime, store: postgresWorkflowStore({ pool, schema }), contracts: [order] });
-    statementCount = 0;
-    const stopwatch = new Stopwatch();
-    const cancelledCount = await command(new WorkflowOperations(runtime));
-    if (cancelledCount !== RUNS) throw new Error(`cancelled ${cancelledCount} of ${RUNS} runs`);
-    return { ...stopwatch.perMessage(RUNS), 'statements/100 runs': (100 * statementCount) / RUNS };
-  } finally {
-    await runtime.drain();
-    await pool.end();
-    link.disconnect();
-  }
 }
