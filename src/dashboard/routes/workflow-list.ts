@@ -8,7 +8,7 @@ import { workflowRow, type ListedWorkflow, type RunRequests, type WorkflowList }
 
 const MAX_SCANNED_PER_REQUEST = 5_000;
 
-type RowFacts = RunRequests & Pick<ListedWorkflow, 'detail' | 'hasFailingStep'>;
+type RowFacts = RunRequests & Partial<Pick<ListedWorkflow, 'detail' | 'hasFailingStep'>>;
 
 export async function listWorkflowRows(operations: WorkflowOperations, search: WorkflowSearch): Promise<WorkflowList> {
   const { records, ...page } = await operations.search(search, MAX_SCANNED_PER_REQUEST);
