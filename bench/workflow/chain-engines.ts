@@ -30,7 +30,9 @@ export async function connect(schema: string, build: Build): Promise<{ runtime: 
   const { wire } = await loadEntryPoint('wire', build);
   const transport = wire({ serviceUrl: requiredVariable('PULSEWORK_BENCH_URL') });
   const runtime = await core.Runtime.start({ transport, handlers: [], logger: core.consoleLogger({ level: 'warn' }) });
-  runningEngines.defer(async () => void (await runtime.drain()));
+  runningEngines.defer(async () => {
+    await runtime.drain();
+  });
   const pool = new pg.Pool({ connectionString: requiredVariable('POSTGRES_URL'), max: POOL_SIZE });
   return { runtime, store: postgresWorkflowStore({ pool, schema }) };
 }
