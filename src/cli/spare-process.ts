@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { withGuardedGlobals } from '../system/global-guard.js';
+import { loadStepAnalysis } from '../workflow/define/step-mutations.js';
 import { SPARE_MESSAGES } from './dev-spare.js';
 import { loadEnvFile } from './env-file.js';
 import { EXIT } from './exit-codes.js';
@@ -66,8 +67,8 @@ async function loadLibraries(path: string): Promise<void> {
     import('../dashboard/dashboard-plugin.js'),
     import('../transports/wire/wire-from-env.js'),
     import('../dashboard/dashboard-options.js'),
-    import('../lint/compiled-workflow.js'),
     import('../operations/config.js'),
     import('../transports/wire/wire-transport.js'),
+    loadStepAnalysis(),
   ]);
 }
