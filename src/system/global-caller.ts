@@ -44,6 +44,8 @@ export function findCaller(boundary: StackBoundary): Caller {
   let nearestFile: string | undefined;
   let isCalledByNode = false;
   for (const frame of frames) {
+    // The frames below belong to whichever timer has emptied the microtask queue.
+    if (frame.getFileName() === MICROTASK_RUNNER) break;
     const file = runningFileOf(frame);
     if (file === undefined) continue;
     if (EVENT_DISPATCHERS.has(file)) return 'exempt';
@@ -85,8 +87,8 @@ export function findCallerLine(boundary: StackBoundary): string | undefined {
   return /([^\\/(\s]+:\d+):\d+\)?$/.exec(line ?? '')?.[1];
 }
 
-/** Undefined for a built-in function, the microtask queue, and a function that only awaits the running one. */
+/** Undefined for a built-in function, and a function that only awaits the running one. */
 function runningFileOf(frame: NodeJS.CallSite): string | undefined {
   const file = frame.getFileName() ?? '';
-  return file === '' || file === MICROTASK_RUNNER || frame.isAsync() ? undefined : file;
+  return file === '' || frame.isAsync() ? undefined : file;
 }

@@ -115,6 +115,16 @@ it('a generator that is itself the callback of a promise is reported', async () 
   expect(calls).toMatchObject([{ expression: 'Math.random()' }]);
 });
 
+it('such a generator is also reported if the turn runs between two callbacks of the event loop', async () => {
+  await new Promise((resolve) => {
+    setImmediate(resolve);
+    setImmediate(() => undefined);
+  });
+  const { calls } = await turnOf(() => Promise.resolve().then(Math.random));
+
+  expect(calls).toMatchObject([{ expression: 'Math.random()' }]);
+});
+
 it('a reported fetch rejects without a request, and a reported timer still fires', async () => {
   const { result, calls } = await turnOf(() =>
     Promise.all([fetch('data:,answer').catch(String), new Promise((resolve) => void setTimeout(resolve, 1, 'fired'))]),
