@@ -23,7 +23,7 @@ const sqliteOptions = { path: 'unopened.db' };
 const clock = new FakeClock();
 
 const SQLITE_TRAITS = ['acceptsListHints'];
-const POSTGRES_TRAITS = ['acceptsListHints', 'omitsValues', 'sharesStarts', 'wakeUps'];
+const POSTGRES_TRAITS = ['acceptsEarlyCalls', 'acceptsListHints', 'omitsValues', 'sharesStarts', 'wakeUps'];
 
 const STORES = [
   { name: 'memory', create: memoryWorkflowStore, traits: ['acceptsListHints'] },

@@ -35,7 +35,7 @@ function createSite() {
   return { provider, job, open };
 }
 
-async function startEach(workflows: TestFleet['workflows'], name: string, ids: readonly (string | number)[]) {
+async function startEach(workflows: TestFleet['workflows'], name: string, ids: Iterable<string | number>) {
   for (const id of ids) await workflows.start(name, { id: `${id}`, input: null });
 }
 
