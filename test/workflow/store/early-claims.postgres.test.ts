@@ -128,3 +128,26 @@ test('a relay whose writes claim their rows still finds the rows that a stopped 
 
   await eventually(() => published).toEqual(['own/0', 'left/0']);
 });
+
+test('a relay whose publish hangs leaves the rows of other workflows to other workers', async ({ postgres }) => {
+  const published: string[] = [];
+  const fullTopic = Promise.withResolvers<void>();
+  const outbox = await openOutbox(postgres, async ({ topic }) => {
+    if (topic === 'hanging/0') await fullTopic.promise;
+    published.push(topic);
+    return undefined;
+  });
+  const waiting = outbox.newRelay('waiting');
+  const sendHanging = await outbox.newSender('hanging');
+  const sendHealthy = await outbox.newSender('healthy');
+  await sendHanging(waiting);
+
+  await outbox.clock.advanceBy(1_000);
+  await sendHealthy(waiting);
+  await outbox.newRelay('other').drain();
+
+  expect(published).toEqual(['healthy/0']);
+  fullTopic.resolve();
+  await waiting.drain();
+  expect(published).toEqual(['healthy/0', 'hanging/0']);
+});
