@@ -14,7 +14,7 @@ export interface PlannedBinding {
   readonly forgetFailure?: () => void;
 }
 
-export interface Injection {
+interface Injection {
   readonly name?: PropertyKey | undefined;
   readonly tags?: ReadonlyMap<PropertyKey, unknown>;
 }
@@ -53,7 +53,7 @@ export interface BindingNode {
   readonly redirection?: ServiceNode;
   readonly redirections?: BindingNode[];
 }
-export interface InjectedService {
+interface InjectedService {
   readonly service: ServiceNode | undefined;
   readonly injectedAs: Injection | undefined;
 }
@@ -165,7 +165,7 @@ export function bindingNodesOf(service: ServiceNode | undefined): readonly Bindi
 }
 
 /** @param injectedAs how `node` itself is injected, which an alias passes on. */
-export function dependenciesOf(node: BindingNode, injectedAs: Injection | undefined): readonly InjectedService[] {
+export function dependenciesOf(node: BindingNode, injectedAs?: Injection): readonly InjectedService[] {
   const { binding, classMetadata, constructorParams = [], propertyParams = [], params = [] } = node;
   const aliased = [node.redirection, node.redirections && { bindings: node.redirections }];
   return [

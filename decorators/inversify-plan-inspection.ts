@@ -5,8 +5,6 @@ import {
   type Binding,
   type BindingNode,
   type ContainerServices,
-  type InjectedService,
-  type Injection,
   type PlanCacheSubscriber,
   type ServiceNode,
 } from './inversify-containers.js';
@@ -40,9 +38,7 @@ export class PlanInspection implements PlanCacheSubscriber {
     this.#defaultConstraint = deliveryBinding?.isSatisfiedBy;
     this.#handlerToken = root.serviceIdentifier;
     this.isReusable =
-      this.#inspectService({ service: root, injectedAs: undefined }) &&
-      !bindingNodesOf(root).some(hasPreDestroy) &&
-      !this.#hasLifecycleHandlers();
+      this.#inspectService(root) && !bindingNodesOf(root).some(hasPreDestroy) && !this.#hasLifecycleHandlers();
     services.planResultCacheService.subscribe(this);
   }
 
@@ -66,13 +62,13 @@ export class PlanInspection implements PlanCacheSubscriber {
   }
 
   /** @returns whether the service and its dependencies allow reuse. */
-  #inspectService({ service, injectedAs }: InjectedService): boolean {
+  #inspectService(service: ServiceNode | undefined): boolean {
     if (service === undefined) return true;
-    if (!isNamedOrTagged(injectedAs) && this.#hasConstraint(service.serviceIdentifier)) return false;
-    return bindingNodesOf(service).every((node) => this.#inspectBinding(node, injectedAs));
+    if (this.#hasConstraint(service.serviceIdentifier)) return false;
+    return bindingNodesOf(service).every((node) => this.#inspectBinding(node));
   }
 
-  #inspectBinding(node: BindingNode, injectedAs: Injection | undefined): boolean {
+  #inspectBinding(node: BindingNode): boolean {
     const { binding } = node;
     if (binding.scope === 'Singleton') {
       this.#cacheBySingleton.set(binding, binding.cache);
@@ -83,11 +79,11 @@ export class PlanInspection implements PlanCacheSubscriber {
     if (binding.serviceIdentifier === this.#deliveryToken) return true;
     return (
       BINDING_TYPES_WITHOUT_CONTEXT.has(binding.type) &&
-      dependenciesOf(node, injectedAs).every((dependency) => this.#inspectService(dependency))
+      dependenciesOf(node).every(({ service }) => this.#inspectService(service))
     );
   }
 
-  /** Without a name or a tag to match, a constraint may choose by state that differs between messages. */
+  /** A constraint may choose by state that differs between messages, such as the tenant, even if it also checks a name. */
   #hasConstraint(token: unknown): boolean {
     const bindings = [...(this.#services.bindingService.get(token) ?? [])];
     return bindings.some(({ isSatisfiedBy }) => isSatisfiedBy !== this.#defaultConstraint);
@@ -101,10 +97,6 @@ export class PlanInspection implements PlanCacheSubscriber {
     }
     return deactivationService.get(this.#handlerToken) !== undefined;
   }
-}
-
-function isNamedOrTagged({ name, tags }: Injection = {}): boolean {
-  return name !== undefined || (tags?.size ?? 0) > 0;
 }
 
 function hasPreDestroy({ classMetadata }: BindingNode): boolean {

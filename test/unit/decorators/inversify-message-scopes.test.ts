@@ -1,5 +1,14 @@
 // A container that serves one message after another must never show one message's delivery or services to another.
-import { Container, inject, injectable, named, optional, postConstruct, type ResolutionContext } from 'inversify';
+import {
+  Container,
+  LazyServiceIdentifier,
+  inject,
+  injectable,
+  named,
+  optional,
+  postConstruct,
+  type ResolutionContext,
+} from 'inversify';
 import { success, type Delivery, type Outcome } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { DELIVERY, inversifyResolver } from 'pulsework/inversify';
@@ -13,6 +22,7 @@ let container: Container;
 let instances: Billing[];
 let disposed: string[];
 let keptContexts: ResolutionContext[];
+let planCount: number;
 let whileConnecting: (connection: Connection) => Promise<void> | undefined;
 
 @injectable()
@@ -32,12 +42,19 @@ class Connection {
   }
 }
 
+/** Inversify evaluates it for each plan. */
+const PLAN_COUNTER = new LazyServiceIdentifier(() => {
+  planCount++;
+  return 'plan counter';
+});
+
 @Handler({ subscription: 'billing', redelivery: { maxDeliveries: 1 } })
 class Billing {
   /** Inversify resolves properties after an asynchronous constructor argument has arrived. */
   @inject(Session) readonly session!: Session;
   @inject('bank') @optional() readonly bank: unknown;
   @inject('mailer') @named('fast') @optional() readonly mailer: unknown;
+  @inject(PLAN_COUNTER) @optional() readonly planCounter: unknown;
   payload: unknown;
 
   constructor(@inject(Connection) readonly connection: Connection) {}
@@ -57,6 +74,7 @@ beforeEach(() => {
   instances = [];
   disposed = [];
   keptContexts = [];
+  planCount = 0;
   whileConnecting = () => undefined;
 });
 
@@ -103,17 +121,10 @@ describe('a message scope', () => {
     ],
     ['a bound handler', () => container.bind(Billing).toSelf().inRequestScope()],
   ])('of %s is not planned again for later messages', async (_, bind) => {
-    let planCount = 0;
-    container
-      .bind('mailer')
-      .toConstantValue('mailer')
-      .when(({ name }) => {
-        planCount++;
-        return name === 'fast';
-      });
     bind();
     const kit = await start();
     await handleInTurn(kit, 'a');
+    expect(planCount).toBeGreaterThan(0);
     planCount = 0;
     await handleInTurn(kit, 'b', 'c');
 
@@ -170,22 +181,25 @@ describe('a message scope', () => {
     expect(reports.map(({ session }) => session.delivery.payload)).toEqual(['a', 'bad', 'b']);
   });
 
-  it('asks a constraint again for each message, unless it is injected by a name or a tag', async () => {
-    let bank = 'old';
+  it.each([
+    { token: 'bank', injected: 'without a name' },
+    { token: 'mailer', injected: 'by a name' },
+  ] as const)('asks a constraint again for each message, if its service is injected $injected', async ({ token }) => {
+    let tenant = 'old';
     for (const name of ['old', 'new']) {
       container
-        .bind('bank')
+        .bind(token)
         .toConstantValue(name)
-        .when(() => bank === name);
+        .when(() => tenant === name);
     }
     const kit = await start();
     await handleInTurn(kit, 'a', 'b', 'c');
-    bank = 'new';
+    tenant = 'new';
     await handleInTurn(kit, 'd', 'e');
-    bank = 'old';
+    tenant = 'old';
     await handleInTurn(kit, 'f');
 
-    expect(instances.map((each) => each.bank)).toEqual(['old', 'old', 'old', 'new', 'new', 'old']);
+    expect(instances.map((each) => each[token])).toEqual(['old', 'old', 'old', 'new', 'new', 'old']);
   });
 
   it('follows a rebind, and disposes a request-scoped service that was bound later', async () => {
