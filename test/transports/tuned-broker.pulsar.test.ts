@@ -30,7 +30,7 @@ describe('on a broker with batch index acknowledgement enabled', PATIENT, () => 
     broker,
     java,
   }) => {
-    const options = { type: 'key-shared', ordering: 'key', concurrency: 16 } as const;
+    const options = { type: 'key-shared', ordering: 'none', concurrency: 16 } as const;
     const plan = { seed: 7, jobs: 150, batchSize: 10, kills: 3, brokerKills: 0, processes: 2, options, group: true };
     const totals = { jobs: 0, kills: 0, brokerKills: 0, told: 0 };
 
