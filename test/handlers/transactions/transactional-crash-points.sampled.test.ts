@@ -78,11 +78,14 @@ const sorted = ({ results, journal, ...rest }: typeof WHOLE): typeof WHOLE => ({
   ...{ results: results.toSorted(), journal: journal.toSorted(), ...rest },
 });
 
+const UNGROUPED: HandlerOptions = { type: 'shared', transactional: { group: false } };
 const SHAPES: readonly { readonly title: string; readonly shape: Shape; readonly options: HandlerOptions }[] = [
   { title: 'single messages on Shared', shape: 'single', options: { type: 'shared' } },
+  { title: 'single messages on Shared without groups', shape: 'single', options: UNGROUPED },
   { title: 'single messages on Exclusive', shape: 'single', options: { type: 'exclusive' } },
   { title: 'single messages in order', shape: 'single', options: { type: 'failover', ordering: 'partition' } },
   { title: 'a producer batch on Shared', shape: 'batch', options: { type: 'shared' } },
+  { title: 'a producer batch on Shared without groups', shape: 'batch', options: UNGROUPED },
   { title: 'a producer batch on Failover', shape: 'batch', options: { type: 'failover', ordering: 'partition' } },
 ];
 
