@@ -1,13 +1,15 @@
 // One declaration types a workflow's signals, queries and updates everywhere. Checked by `tsc`, never run.
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- parameters are there for their types */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { WorkflowTest } from 'pulsework/testing';
+import { defineConfig } from 'pulsework/operations';
+import { testWorkflow, type WorkflowTest } from 'pulsework/testing';
 import {
   Query,
   Signal,
   Update,
   Workflow,
   defineWorkflow,
+  memoryWorkflowStore,
   workflowContract,
   type ExtendedFlow,
   type WorkflowClient,
@@ -228,6 +230,51 @@ export class SignalMethods {
     expectTypeOf(await flow.signal('packed')).toEqualTypeOf<{ by: string }>();
   }
 }
+
+const streams = { progress: z.number() };
+const queries = { stage: { result: z.string() } };
+
+@Workflow('crate', { version: 1, input: z.number(), signals, streams, queries })
+class Crate {
+  @Signal(z.boolean())
+  sealed(_: boolean): void {}
+
+  @Query({ input: z.string() })
+  has(item: string): boolean {
+    return item === 'tea';
+  }
+
+  @Update({ input: z.string() })
+  add(item: string): number {
+    return item.length;
+  }
+
+  async run(
+    flow: ExtendedFlow<{ signals: typeof signals; streams: typeof streams; queries: typeof queries }>,
+    size: number,
+  ): Promise<number> {
+    expectTypeOf(await flow.signal('packed')).toEqualTypeOf<{ by: string }>();
+    await flow.child(Parcel, null);
+    return size;
+  }
+}
+await client.signal(Crate, '1', 'packed', { by: 'ann' });
+await client.signal(Crate, '1', 'sealed', true);
+expectTypeOf(await client.query(Crate, '1', 'has', 'tea')).toEqualTypeOf<boolean>();
+expectTypeOf(await client.query(Crate, '1', 'stage')).toEqualTypeOf<string>();
+expectTypeOf(await client.update(Crate, '1', 'add', 'tea')).toEqualTypeOf<number>();
+// @ts-expect-error -- the payload has another type
+await client.signal(Crate, '1', 'sealed', 'yes');
+// @ts-expect-error -- the name is misspelled
+await client.signal(Crate, '1', 'pakced', { by: 'ann' });
+// @ts-expect-error -- the name is misspelled
+await client.query(Crate, '1', 'hsa', 'tea');
+// @ts-expect-error -- the input has another type
+await client.update(Crate, '1', 'add', 5);
+// @ts-expect-error -- the name is misspelled
+client.handle(Crate, '1').stream('porgress');
+await testWorkflow(Crate);
+defineConfig({ workflows: { store: memoryWorkflowStore(), definitions: [Crate, Parcel] } });
 
 @Workflow('no-flow', { version: 1, input: z.null(), signals })
 export class WithoutFlow {
