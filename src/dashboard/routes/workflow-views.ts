@@ -162,8 +162,8 @@ export async function workflowView(
 
 /** A name that is redacted or truncated could not be sent back. */
 function sleepView(wait: WorkflowWait, redact: Redact | undefined): SleepView | undefined {
-  const { command, name, untilMs: dueMs, isStartDelay } = wait;
-  if (command !== 'sleep' || dueMs === undefined) return undefined;
+  const { command, name, untilMs: dueMs, isStartDelay, isScopeTimer } = wait;
+  if (command !== 'sleep' || dueMs === undefined || isScopeTimer === true) return undefined;
   if (isStartDelay === true) return { name: undefined, dueMs };
   return previewText(name, redact) === name ? { name, dueMs } : undefined;
 }

@@ -38,6 +38,9 @@ export function planWake(request: WakeRequest, facts: WakeFacts): WakeWrite | 'r
 
 function planForSleep(name: string, request: WakeRequest, facts: WakeFacts): WakeWrite | 'repeat' {
   const { record, journal, wasWokenInEarlierRun, nowMs } = facts;
+  if (record.waits.some((wait) => isSleepWait(wait, name) && wait.isScopeTimer === true)) {
+    throw scopeTimerError(record, name);
+  }
   const sleeps = sleepsNamed(journal, name);
   const open = sleeps.filter((sleep) => isOpen(sleep, name, record));
   const wakes = sleeps.flatMap((sleep) => sleep.wakes);
@@ -67,7 +70,7 @@ function planForStart(request: WakeRequest, facts: WakeFacts): WakeWrite | 'repe
   const { status, runStartedMs: dueMs, startWakes = [] } = record;
   if (isRepeat(request, startWakes)) return 'repeat';
   if (status !== 'running' || !awaitsDelayedStart(facts) || dueMs <= nowMs) {
-    throw notSleepingError(record, 'does not wait for a start time');
+    throw notSleepingError(record, 'does not wait for a start time in the future');
   }
   requireShown(request, record, [{ dueMs }]);
   const startAtMs = newDueMs(request, dueMs, nowMs);
@@ -111,6 +114,10 @@ function requireShown(
 ): void {
   if (shownDueMs === undefined || open.some(({ dueMs }) => dueMs === shownDueMs)) return;
   throw stateChangedError({ name, id });
+}
+
+function scopeTimerError({ name, id }: WorkflowRecord, timer: string): Error {
+  return wrongStateError({ name, id }, `cannot be woken at ${JSON.stringify(timer)}, which is the timer of a scope`);
 }
 
 function sleepsAgainError({ name, id }: WorkflowRecord, sleep: string): Error {

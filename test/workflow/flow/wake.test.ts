@@ -214,6 +214,17 @@ describe('a wake is refused', () => {
     }
   });
 
+  it('for the timer of a scope, but not for a sleep with a similar name', async () => {
+    await using test = await started(
+      job((flow) => flow.scope('pay', () => flow.sleep('deadline of offer', hours(1)), { timeoutMs: days(1) })),
+    );
+
+    await expect(test.wake('job', 'a', 'deadline of pay')).rejects.toMatchObject(refusal('the timer of a scope'));
+    await test.wake('job', 'a', 'deadline of offer');
+
+    expect(await statusOf(test)).toBe('completed');
+  });
+
   it('for a blocked run', async () => {
     await using test = await started(job((flow) => flow.race({ a: flow.sleep('nap', days(1)), b: flow.signal('go') })));
     await test.restart(job((flow) => flow.signal('go')));
@@ -291,18 +302,40 @@ describe('with other commands', () => {
     expect(await test.describe('job', 'a')).toMatchObject({ status: 'stuck', error });
   });
 
-  it('a retry starts a moved sleep again, which a new eventId can move', async () => {
+  it('each retry keeps the time to which a sleep was moved, and a new eventId can move it', async () => {
     await using test = await started(Trial, 'trial');
-    const until = test.after(days(30));
-    await test.wake(Trial, 'a', 'trial-period', { until });
-    await test.workflows.terminate(Trial, 'a');
-    await test.retry(Trial, 'a');
+    const waitsAfterRetry = async (): Promise<unknown> => {
+      await test.advanceBy(days(1));
+      await test.workflows.terminate(Trial, 'a');
+      await test.retry(Trial, 'a');
+      await test.settled();
+      return (await test.describe(Trial, 'a'))?.waits;
+    };
+    await test.wake(Trial, 'a', 'trial-period', { until: test.after(days(30)) });
+
+    expect(await waitsAfterRetry()).toMatchObject([{ untilMs: test.zeroMs + days(30) }]);
+    expect(await waitsAfterRetry()).toMatchObject([{ untilMs: test.zeroMs + days(30) }]);
+    await test.wake(Trial, 'a', 'trial-period', { until: test.after(days(40)), eventId: 'after-retry' });
+    expect(await waitsAfterRetry()).toMatchObject([{ untilMs: test.zeroMs + days(40) }]);
+
+    expect(await test.result(Trial, 'a')).toBe(test.zeroMs + days(40));
+    await replayHistory(Trial, await test.history(Trial, 'a'));
+  });
+
+  it('a retry from an earlier step starts a moved sleep again', async () => {
+    await using test = await started(
+      job(async (flow) => {
+        await flow.step('welcome', () => null);
+        await flow.sleep('nap', days(14));
+      }),
+    );
+    await test.wake('job', 'a', 'nap', { until: test.after(days(30)) });
+    await test.workflows.terminate('job', 'a');
+
+    await test.retry('job', 'a', { from: 'welcome' });
     await test.settled();
-    expect((await test.describe(Trial, 'a'))?.waits).toMatchObject([{ untilMs: test.zeroMs + days(14) }]);
 
-    await test.wake(Trial, 'a', 'trial-period', { until, eventId: 'after-retry' });
-
-    expect(await test.result(Trial, 'a')).toBe(until.getTime());
+    expect((await test.describe('job', 'a'))?.waits).toMatchObject([{ untilMs: test.zeroMs + days(14) }]);
   });
 
   it('a retry and a fork keep a woken sleep', async () => {

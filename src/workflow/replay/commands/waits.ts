@@ -32,6 +32,8 @@ export class SleepCommand extends WaitCommand<SleepWork> {
   readonly kind = 'sleep';
   /** The latest move, by a wake or because this is the deadline of a delayed scope. */
   moved: MovedDeadline | undefined;
+  /** In a retry or fork, the time to which a wake has moved the sleep in an earlier run. */
+  keptDueMs: number | undefined;
 
   override get dueMs(): number | undefined {
     return this.moved?.dueMs ?? super.dueMs;
@@ -39,7 +41,7 @@ export class SleepCommand extends WaitCommand<SleepWork> {
 
   entryFields(atMs: number): Partial<CommandEntry> {
     const { until } = this.work;
-    return { dueMs: until instanceof Date ? until.getTime() : atMs + until };
+    return { dueMs: this.keptDueMs ?? (until instanceof Date ? until.getTime() : atMs + until) };
   }
 
   override get isDeadline(): boolean {

@@ -66,6 +66,7 @@ export function describeWaits(
       command: kind,
       name,
       ...waitFlagsOf(awaits),
+      ...(command.isDeadline && { isScopeTimer: true }),
       ...(isStep(command) && isAwaitedForCompensation(command) && { isAwaitedForCompensation: true }),
       ...(isChild(command) && command.isStopped && { isStoppedChild: true }),
       ...(untilMs !== undefined && Number.isFinite(untilMs) && { untilMs }),
