@@ -10,11 +10,13 @@ import type { UnreadSignal } from '../../core/records/workflow-journal.js';
 import type { InboxEvent, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { EventMessage } from '../events/event-message.js';
+import { startIdOf } from '../events/run-identity.js';
 import { givenIdOfSignal } from '../records/event-ids.js';
 import { decodeEvent, type CancelCopyItem } from '../records/inbox-item.js';
 import { shortHash } from '../values/run-values.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { mustReachRun } from './late-signals.js';
+import type { TriggerCopy } from './message-copies.js';
 import { messageIdentityOf } from './trigger-events.js';
 
 const UNREAD_ID_PREFIX = 'unread/';
@@ -33,11 +35,11 @@ export function toExpiredEvent({ name: workflow, id }: WorkflowKey, stored: Inbo
 }
 
 /** Returns undefined if nobody needs to hear of the signal. */
-export function toUnreadEvent(
-  { name: workflow, id, seed }: WorkflowRecord,
-  signal: UnreadSignal,
-): UnreadEvent | undefined {
-  const { name, payload, isOptional, triggerCopy } = signal;
+export function toUnreadEvent(record: WorkflowRecord, signal: UnreadSignal): UnreadEvent | undefined {
+  const { name: workflow, id, seed } = record;
+  const { name, payload, isOptional } = signal;
+  const copy = signal.triggerCopy as TriggerCopy | undefined;
+  const triggerCopy: TriggerCopy | undefined = copy && { ...copy, unreadByStartId: startIdOf(record) };
   const pulseworkExpiryId = UNREAD_ID_PREFIX + shortHash([workflow, id, seed, signal.eventId]);
   // The workflow remembers the original id, and would drop a redrive as a repeat.
   const eventId = `${givenIdOfSignal(signal)}/unread`;

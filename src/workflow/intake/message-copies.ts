@@ -14,6 +14,8 @@ export interface TriggerCopy {
   readonly payload?: { readonly text: string; readonly encoding: 'utf8' | 'latin1' } | undefined;
   /** The context that plugins have derived from the message, for the event that returns it to the event topic. */
   readonly properties?: MessageProperties | undefined;
+  /** The start whose run has ended without reading the signal. */
+  readonly unreadByStartId?: string | undefined;
 }
 
 interface CopiedMessage {

@@ -2,10 +2,12 @@
 // has not read, or a cancellation that has not stopped it.
 import type { Delivery } from '../../core/handler/delivery.js';
 import { poison, success, type Outcome } from '../../core/outcome/outcome.js';
+import type { WorkflowKey } from '../../ports/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { EventMessage } from '../events/event-message.js';
+import { startIdOf } from '../events/run-identity.js';
 import { outcomeOfStoreError, storeEvent } from './event-intake.js';
-import { claimExpiryId } from './expired-events.js';
+import { claimExpiryId, isExpiredEvent, rejectExpiredEvent } from './expired-events.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { LateEvents } from './late-triggers.js';
 import { fromTriggerCopy, type TriggerCopy } from './message-copies.js';
@@ -21,6 +23,9 @@ export async function handleReturnedEvent(
   const { id, kind, pulseworkExpiryId = '' } = delivery.payload;
   let late: LateEvents | undefined;
   try {
+    if (isExpiredEvent(delivery) && (await wasRunReplaced({ name, id }, copy, deps))) {
+      return await rejectExpiredEvent(name, delivery, deps);
+    }
     if (!(await claimExpiryId(pulseworkExpiryId, delivery, deps))) return success();
     if (kind === 'signal' && (await deliverAgain(name, delivery, deps))) return success();
     late = await findLateEvents(name, delivery, copy, deps);
@@ -34,7 +39,18 @@ export async function handleReturnedEvent(
   );
 }
 
-/** The run may have been retried or replaced meanwhile. @returns whether a run has the signal now */
+/** Only an operator knows whether the next run under a reused id may have the signal. `onLate` would see the wrong run. */
+async function wasRunReplaced(
+  key: WorkflowKey,
+  { unreadByStartId }: TriggerCopy,
+  { records }: IntakeDependencies,
+): Promise<boolean> {
+  if (unreadByStartId === undefined) return false;
+  const run = await records.runs.getOutline(key);
+  return run !== undefined && startIdOf(run) !== unreadByStartId;
+}
+
+/** The run may have been retried meanwhile, or replaced before a redrive. @returns whether a run has the signal now */
 async function deliverAgain(
   name: string,
   { payload: event, properties }: Delivery<EventMessage>,

@@ -319,6 +319,32 @@ it('a retry of a timed-out run does not receive the signal that the function has
   expect([await status(), mailed().length]).toEqual(['cancelled', 1]);
 });
 
+it('the next run under a reused id receives an unread signal of the run before only through a redrive', async () => {
+  const shipment = Promise.withResolvers<void>();
+  const run = async (flow: ExtendedFlow) => {
+    await flow.signal('paid');
+    await flow.step('ship', () => shipment.promise);
+  };
+  const workflow = { run, idReuse: 'after-end' };
+  const { fleet, send, mailed, letters, status, redrive } = await shop(sendMail, { workflow });
+  await send(payments);
+  await send(payments);
+  const reconnect = fleet.isolateBroker();
+  shipment.resolve();
+  await fleet.advanceBy(seconds(5));
+  expect(await status()).toBe('completed');
+  await fleet.workflows.start('order', { id: 'A', input: null });
+
+  reconnect();
+  await fleet.advanceBy(minutes(2));
+
+  expect(await status()).toBe('running');
+  expect(letters()).toHaveLength(1);
+  await redrive();
+  expect(await status()).toBe('completed');
+  expect(mailed()).toEqual([]);
+});
+
 it('the store has no plain copy of a message under a workflow codec', async () => {
   const { store, send } = await shop(sendMail, { config: { workflowCodec: testCodec() } });
   await send(payments);
