@@ -22,6 +22,8 @@ const PERMIT_AUDIT_INTERVAL_MS = seconds(15);
 export interface StepHolderDependencies extends LimitDependencies {
   /** Every workflow type of the application. */
   readonly names: readonly string[];
+  /** Does nothing unless runs of that type are waiting for this worker's slots. */
+  wakeBeforeBacklog(run: WorkflowKey): void;
 }
 
 export class StepHolders implements PermitHolders<StepLimiterCommand> {
@@ -67,6 +69,8 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
     permit.status = 'held';
     permit.expiresMs = expiresMs;
     this.#wake(run);
+    // Behind a backlog, every offer would expire before its run could use it.
+    this.#deps.wakeBeforeBacklog(run);
   }
 
   async reclaim(): Promise<void> {

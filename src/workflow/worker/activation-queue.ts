@@ -9,6 +9,8 @@ const SHORT_ACTIVATION_THRESHOLD_MS = 1_000;
 const DURATION_EWMA_WEIGHT = 0.1;
 /** Terminations run no user code and have their own queue. No workflow can have this name. */
 const TERMINATION_QUEUE_NAME = '';
+/** No workflow's name can begin with this. */
+const URGENT_QUEUE_PREFIX = 'pulsework/urgent/';
 
 interface WorkflowTypeQueue {
   /** By `keyText`, in arrival order. */
@@ -30,6 +32,8 @@ export class ActivationQueue {
   readonly #concurrency: number;
   readonly #reservedSlotsPerType: number;
   readonly #queueByWorkflowType: Map<string, WorkflowTypeQueue> = new Map();
+  /** A workflow waits in one queue at most. */
+  readonly #queueByWaitingKey: Map<string, WorkflowTypeQueue> = new Map();
   #activeCount = 0;
 
   constructor(concurrency: number) {
@@ -53,10 +57,14 @@ export class ActivationQueue {
   }
 
   add(text: string, key: WorkflowKey, terminates: boolean): void {
-    if (this.#queueOf(TERMINATION_QUEUE_NAME).waitingKeys.has(text)) return;
-    if (terminates) this.#queueOf(key.name).waitingKeys.delete(text);
-    const queue = this.#queueOf(terminates ? TERMINATION_QUEUE_NAME : key.name);
-    queue.waitingKeys.set(text, key);
+    if (terminates) this.#moveTo(TERMINATION_QUEUE_NAME, text, key);
+    else if (!this.#queueByWaitingKey.has(text)) this.#moveTo(key.name, text, key);
+  }
+
+  /** Such workflows have a queue and a reserve beside those of their type, so they do not wait for its backlog. */
+  addUrgent(text: string, key: WorkflowKey): void {
+    if (this.#queueByWaitingKey.get(text) === this.#queueOf(TERMINATION_QUEUE_NAME)) return;
+    this.#moveTo(URGENT_QUEUE_PREFIX + key.name, text, key);
   }
 
   /** Takes the oldest workflow of the type that has the fewest active ones. Returns undefined if none may run. */
@@ -65,13 +73,14 @@ export class ActivationQueue {
     if (queue === undefined) return undefined;
     const [text, key] = queue.waitingKeys.entries().next().value as [string, WorkflowKey];
     queue.waitingKeys.delete(text);
+    this.#queueByWaitingKey.delete(text);
     return this.#occupySlot(queue, text, key);
   }
 
   /** Returns a slot at once, unless the workflow is queued or is better left to other workers. */
   reserve(text: string, key: WorkflowKey): ActivationSlot | undefined {
     const queue = this.#queueOf(key.name);
-    const isQueued = queue.waitingKeys.has(text) || this.#queueOf(TERMINATION_QUEUE_NAME).waitingKeys.has(text);
+    const isQueued = this.#queueByWaitingKey.has(text);
     return isQueued || this.shouldOfferToOtherWorkers(key.name) ? undefined : this.#occupySlot(queue, text, key);
   }
 
@@ -91,6 +100,16 @@ export class ActivationQueue {
 
   clear(): void {
     for (const { waitingKeys } of this.#queueByWorkflowType.values()) waitingKeys.clear();
+    this.#queueByWaitingKey.clear();
+  }
+
+  /** A workflow that is already in that queue keeps its place. */
+  #moveTo(name: string, text: string, key: WorkflowKey): void {
+    const queue = this.#queueOf(name);
+    const previous = this.#queueByWaitingKey.get(text);
+    if (previous !== queue) previous?.waitingKeys.delete(text);
+    queue.waitingKeys.set(text, key);
+    this.#queueByWaitingKey.set(text, queue);
   }
 
   #leastActiveQueue(): WorkflowTypeQueue | undefined {

@@ -122,6 +122,27 @@ describe('a deploy', () => {
   });
 });
 
+it.each([1, 3])(
+  'queued steps go on while slow runs of their type wait for the slots of %i workers',
+  async (workers) => {
+    const { provider, open } = createSite();
+    const job = define('job', (flow) =>
+      flow.id.startsWith('slow')
+        ? flow.step('import', () => provider.call('import', minutes(2), flow.id))
+        : flow.step('call', () => provider.call('call', seconds(1)), { limit: one }),
+    );
+    const fleet = await open({ workflows: { ...running(job).workflows, concurrency: 2 } }, { workers });
+    await startEach(fleet.workflows, 'job', range(10));
+    await fleet.advanceBy(500);
+    const slowIds = range(30).map((n) => `slow-${n}`);
+    await startEach(fleet.workflows, 'job', slowIds);
+    await fleet.advanceBy(minutes(5));
+
+    expect(provider.names.filter((name) => name === 'call')).toHaveLength(10);
+    expect(provider.peakConcurrency()).toBe(1);
+  },
+);
+
 it('cancelled steps of a long queue use none of the rate', async () => {
   const { provider, job, open } = createSite();
   const limit = stepLimit('provider', { rate: { limit: 1, perMs: minutes(1) } });

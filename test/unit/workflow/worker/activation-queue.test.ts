@@ -46,3 +46,35 @@ it.each([false, true])('a slot says whether its workflow was queued for a termin
 
   expect(queue.take()?.isTermination).toBe(terminates);
 });
+
+it('an urgent workflow passes the backlog of its type within a reserve, and is queued only once', () => {
+  const queue = new ActivationQueue(1);
+  const keyOf = (id: string) => ({ name: 'job', id });
+  for (const id of ['active', 'backlog', 'urgent']) queue.add(id, keyOf(id), false);
+  const active = queue.take();
+  for (const id of ['urgent', 'also urgent']) queue.addUrgent(id, keyOf(id));
+  queue.add('also urgent', keyOf('also urgent'), false);
+
+  const urgent = queue.take();
+  expect(urgent?.key.id).toBe('urgent');
+  expect(queue.take()).toBeUndefined();
+
+  active?.release(1);
+  urgent?.release(1);
+  const rest: string[] = [];
+  for (let slot = queue.take(); slot !== undefined; slot = queue.take()) {
+    rest.push(slot.key.id);
+    slot.release(1);
+  }
+  expect(rest).toEqual(['backlog', 'also urgent']);
+});
+
+it.each(['before', 'after'])('a termination that is queued %s an urgent wake-up replaces it', (order) => {
+  const queue = new ActivationQueue(100);
+  const key = { name: 'job', id: 'a' };
+  if (order === 'before') queue.add('a', key, true);
+  queue.addUrgent('a', key);
+  if (order === 'after') queue.add('a', key, true);
+
+  expect([queue.take()?.isTermination, queue.take()]).toEqual([true, undefined]);
+});
