@@ -64,6 +64,22 @@ inVirtualTime('a queued step holds no slot, uses no attempt and does not time ou
   expect(await workflows.list({ status: 'completed' })).toHaveLength(5);
 });
 
+inVirtualTime('a long attempt keeps its permit through the audits, also while its run is paused', async (fleet) => {
+  const provider = new MeteredProvider(() => fleet.clock);
+  const job = define('job', (flow) =>
+    flow.step('call', () => provider.call(flow.id, flow.id === 'a' ? seconds(150) : 1), { limit: one }),
+  );
+  const workflows = await fleet.worker([job]);
+  for (const id of 'ab') {
+    await workflows.start(job, { id, input: null });
+    await fleet.advanceBy(1);
+  }
+  await fleet.during(workflows.pause(job, 'a'), seconds(160));
+
+  expect(provider.names).toEqual(['a', 'b']);
+  expect(provider.peakConcurrency()).toBe(1);
+});
+
 inVirtualTime('a permit returns before the backoff, and each attempt asks again', async (fleet) => {
   const provider = new MeteredProvider(() => fleet.clock);
   const job = define('job', (flow) =>
