@@ -46,14 +46,10 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
 
   applyCommands(commands: readonly StepLimiterCommand[]): void {
     const ledger = this.#ledger;
-    const { concurrency } = ledger.limit;
-    const keys = new Set(commands.flatMap((command) => ('key' in command ? command.key : [])));
-    ledger.restoreKeys(({ key }) => keys.has(key));
     for (const command of commands) {
       applyStepCommand(ledger.state, command, (id) => ledger.findPermit(id));
       if (command.kind === 'ending') removeFromTail(ledger.state.queues, command.id);
     }
-    if (concurrency !== ledger.limit.concurrency) ledger.restoreKeys(() => true);
     if (ledger.limit.concurrency !== undefined) ledger.state.countedMs = ledger.nowMs;
   }
 
@@ -90,10 +86,7 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
   async #audit(holder: PermitWaiter & Partial<Permit>): Promise<void> {
     const { nowMs } = this.#ledger;
     const record = await this.#findUnfinishedRun(holder);
-    const isListed = record?.waits.some(({ permit }) => permit?.id === holder.id && permit.isRunning === true);
-    // The wake time of a leased run is the end of its lease.
-    const isAlive = (record?.wakeMs ?? -Infinity) > nowMs - PERMIT_LIFETIME_MS;
-    const isRunning = isListed === true && isAlive;
+    const isRunning = record !== undefined && isAlive(record, nowMs) && listsAsRunning(record, holder);
     const isSettled = holder.status === undefined || holder.begunMs !== undefined;
     if (isRunning && isSettled) return;
     if (!isRunning && nowMs < (holder.expiresMs ?? 0)) return;
@@ -102,7 +95,7 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
     permit.begunMs ??= nowMs;
     if (isRunning) return;
     permit.status = 'returned';
-    if (record !== undefined && !isAlive) this.#noteIfAbsent(record);
+    if (record !== undefined && !isAlive(record, nowMs)) this.#noteIfAbsent(record);
   }
 
   /** Without this, each waiter of a stopped service would keep a permit from the others until its offer expired. */
@@ -131,4 +124,13 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
     const record = await this.#recordByTicket.getOrInsertComputed(ticket, read);
     return record === undefined || hasEnded(record.status) ? undefined : record;
   }
+}
+
+/** The wake time of a leased run is the end of its lease. */
+function isAlive({ wakeMs = -Infinity }: WorkflowRecord, nowMs: number): boolean {
+  return wakeMs > nowMs - PERMIT_LIFETIME_MS;
+}
+
+function listsAsRunning({ waits }: WorkflowRecord, { id }: PermitWaiter): boolean {
+  return waits.some(({ permit }) => permit?.id === id && permit.isRunning === true);
 }

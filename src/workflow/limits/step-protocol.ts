@@ -15,10 +15,8 @@ import type { ControllerSnapshot } from '../records/controller-record.js';
 import type { Controllers } from '../records/controllers.js';
 import { STEP_LIMITER_NAME } from '../records/record-kinds.js';
 import type { WorkflowRecords } from '../records/workflow-records.js';
-import { limiterIdForKey } from './limit-protocol.js';
 import { findActivePermit, queueOf, type LimiterState, type Permit, type PermitWaiter } from './limiter-state.js';
 import { isSameLimit, stricterOf } from './live-limits.js';
-import { isParked, restoreKeys, type ParkedRequest } from './parked-keys.js';
 import { isEmpty } from './waiter-queue.js';
 
 /** How long a claim or an offer counts without a running attempt. */
@@ -28,15 +26,19 @@ const STRICTER_LIMIT_MEMORY_MS = minutes(1);
 /** 132 bits. */
 const KEY_HASH_LENGTH = 22;
 
+/** Each key of a step limit has its own limiter, and so its own numbers. The state then needs no name for it. */
+export const ONLY_KEY = '';
+
 /** `id` is that of one permit, and `ticket` names its run. */
-export type StepLimiterCommand =
-  | ParkedRequest
-  | (PermitWaiter & { readonly atMs: number; readonly declared?: WorkflowLimit | undefined } & (
-        | { readonly kind: 'claim'; readonly key: string }
-        | { readonly kind: 'request'; readonly key: string; readonly failedClaim?: string | undefined }
-        /** An attempt without `begunMs` never began, so it does not count towards the rate. */
-        | { readonly kind: 'begun' | 'ending'; readonly begunMs?: number | undefined }
-      ));
+export type StepLimiterCommand = PermitWaiter & {
+  readonly atMs: number;
+  readonly declared?: WorkflowLimit | undefined;
+} & (
+    | { readonly kind: 'claim' }
+    | { readonly kind: 'request'; readonly failedClaim?: string | undefined }
+    /** An attempt without `begunMs` never began, so it does not count towards the rate. */
+    | { readonly kind: 'begun' | 'ending'; readonly begunMs?: number | undefined }
+  );
 
 /** Where the permits of a limit, or of one of its keys, are counted. */
 export type StepLimitAddress = Pick<AwaitedPermit, 'limit' | 'key'>;
@@ -56,7 +58,7 @@ export function addressOf(limit: StepLimit): StepLimitAddress {
 }
 
 export function stepLimiterKey({ limit, key }: StepLimitAddress): WorkflowKey {
-  return { name: STEP_LIMITER_NAME, id: `${key === '' ? 'all' : limiterIdForKey(key)}/${limit}` };
+  return { name: STEP_LIMITER_NAME, id: `${key}/${limit}` };
 }
 
 export function ticketOfRun({ name, id }: WorkflowKey): string {
@@ -87,16 +89,15 @@ export function applyStepCommand(
   if (command.declared !== undefined) declareLimit(state, command.declared, atMs);
   switch (command.kind) {
     case 'claim': {
-      const { key } = command;
       // A reader of the same commands sees at least these waiters, so it never relies on a claim that a pass drops.
-      if (!isEmpty(queueOf(state, key)) || findPermit(id) !== undefined) return;
-      state.permits.push({ id, ticket, key, status: 'held', expiresMs: atMs + PERMIT_LIFETIME_MS });
+      if (!isEmpty(queueOf(state, ONLY_KEY)) || findPermit(id) !== undefined) return;
+      state.permits.push({ id, ticket, key: ONLY_KEY, status: 'held', expiresMs: atMs + PERMIT_LIFETIME_MS });
       return;
     }
     case 'request': {
-      const claim = 'failedClaim' in command && command.failedClaim ? findPermit(command.failedClaim) : undefined;
+      const claim = command.failedClaim === undefined ? undefined : findPermit(command.failedClaim);
       if (claim !== undefined) claim.status = 'returned';
-      queueOf(state, command.key).tail.push({ id, ticket });
+      queueOf(state, ONLY_KEY).tail.push({ id, ticket });
       return;
     }
     case 'begun':
@@ -118,16 +119,10 @@ function declareLimit(state: LimiterState, declared: WorkflowLimit, atMs: number
 }
 
 /**
- * Returns the state with all commands applied, and with the holders and waiters of one key restored. It grants nothing,
- * removes no waiter and reads no page, so it counts at least the permits and waiters that a pass would count.
+ * Returns the state with all commands applied. It grants nothing, removes no waiter and reads no page, so it counts at
+ * least the permits and waiters that a pass would count.
  */
-export function previewState(
-  { state, commands }: ControllerSnapshot<LimiterState, StepLimiterCommand>,
-  key: string,
-): LimiterState {
-  restoreKeys(state, commands.filter(isParked), (request) => request.key === key);
-  for (const command of commands) {
-    if (!isParked(command)) applyStepCommand(state, command, (id) => findActivePermit(state, id));
-  }
+export function previewState({ state, commands }: ControllerSnapshot<LimiterState, StepLimiterCommand>): LimiterState {
+  for (const command of commands) applyStepCommand(state, command, (id) => findActivePermit(state, id));
   return state;
 }

@@ -95,7 +95,7 @@ export const RECORD_KINDS = {
   tombstone: { prefix: 'pulsework/deleted/', form: 'value', cleanup: 'expiry' },
   /** A client's query. It has the version of its workflow, so only a worker with that code leases it. */
   query: { prefix: 'pulsework/query/', form: 'request', controller: 'worker/query-task.ts', cleanup: 'after-use' },
-  /** The permits and queues of a step limit, or of a share of its keys. The workers of all types run it. */
+  /** The permits and queues of a step limit, or of one of its keys. The workers of all types run it. */
   stepLimiter: {
     prefix: 'pulsework/step-limiter',
     form: 'controller',

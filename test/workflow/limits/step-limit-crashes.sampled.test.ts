@@ -54,10 +54,11 @@ it.each(CASES)(
       });
     const types = [charge('order'), charge('renewal')] as const;
     await using fleet = await testFleet(running(...types));
-    for (const n of range(RUN_COUNT))
+    for (const n of range(RUN_COUNT)) {
       await fleet.worker(1 + (n % 3)).workflows.start(types[n % 2]!, { id: `${n}`, input: 'merchant' });
+    }
 
-    for (const _ of range(CRASH_COUNT)) {
+    for (let crashes = 0; crashes < CRASH_COUNT; crashes++) {
       await fleet.advanceBy(Math.ceil(minutes(1 + random())));
       const worker = fleet.worker(1 + Math.floor(3 * random()));
       worker.crash();

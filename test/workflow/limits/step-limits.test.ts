@@ -143,6 +143,24 @@ it.each([1, 3])(
   },
 );
 
+it('each key keeps the numbers that its steps declare', async () => {
+  const { provider, open } = createSite();
+  const call = (flow: ExtendedFlow, key: string, concurrency: number, durationMs: number) =>
+    flow.step('call', () => provider.call(key, durationMs, key), {
+      limit: stepLimit('provider', { concurrency }).forKey(key),
+    });
+  const small = define('small', (flow) => call(flow, 'small', 1, minutes(5)));
+  const large = define('large', (flow) => flow.all(range(1_000).map((n) => call(flow, `large ${n}`, 5, 1))));
+  const fleet = await open(running(small, large), { workers: 1 });
+  await startEach(fleet.workflows, 'small', range(5));
+  await fleet.advanceBy(minutes(2));
+  await startEach(fleet.workflows, 'large', ['l']);
+  await fleet.advanceBy(minutes(1));
+
+  expect(provider.calls).toHaveLength(1_001);
+  expect(provider.peakConcurrency()).toBe(1);
+});
+
 it('cancelled steps of a long queue use none of the rate', async () => {
   const { provider, job, open } = createSite();
   const limit = stepLimit('provider', { rate: { limit: 1, perMs: minutes(1) } });
@@ -213,7 +231,7 @@ describe('a limit that is never reached', () => {
     const job = define('job', async (flow) => {
       for (const n of range(stepCount)) await flow.step(`call ${n}`, () => undefined, { limit });
     });
-    const workflows = await fleet.worker([job], { store: storeWith(store, Object.fromEntries(counted)) });
+    const workflows = await fleet.worker([job], { store: storeWith(store, Object.fromEntries(counted) as object) });
     // The first run creates the limiter.
     for (const id of ['first', 'second']) {
       count = 0;

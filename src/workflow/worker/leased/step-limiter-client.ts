@@ -10,8 +10,8 @@ import {
   queueOf,
   type LimiterState,
 } from '../../limits/limiter-state.js';
-import { isParked } from '../../limits/parked-keys.js';
 import {
+  ONLY_KEY,
   createPermitId,
   previewState,
   stepLimiterKey,
@@ -42,8 +42,8 @@ export interface PermitReport {
   readonly id: string;
   readonly begunMs?: number | undefined;
   readonly declared?: WorkflowLimit | undefined;
-  /** Set if no step was waiting for this key when the permit was claimed. */
-  readonly claimedKey?: string | undefined;
+  /** No step was waiting when this one got its permit. */
+  readonly wasClaimed?: boolean | undefined;
 }
 
 export class StepLimiterClient {
@@ -61,15 +61,14 @@ export class StepLimiterClient {
     declared: WorkflowLimit,
     count: number,
   ): Promise<{ readonly ids: readonly string[]; readonly heldCount: number }> {
-    const { key } = address;
     const { records } = this.#lease;
     const limiter = stepLimiterKey(address);
     const ids = this.#createIds(count);
-    await sendInOrder(ids, (id) => this.#send(records, limiter, { ...this.#about(id), kind: 'claim', key, declared }));
-    const state = await this.#preview(records, limiter, key);
+    await sendInOrder(ids, (id) => this.#send(records, limiter, { ...this.#about(id), kind: 'claim', declared }));
+    const state = await this.#preview(records, limiter);
     if (state?.limit === undefined) return { ids, heldCount: 0 };
     const missing = ids.findIndex((id) => findActivePermit(state, id) === undefined);
-    const excess = Math.max(0, -countFreePermits(state, key, state.limit, this.#deps.clock.now()));
+    const excess = Math.max(0, -countFreePermits(state, ONLY_KEY, state.limit, this.#deps.clock.now()));
     return { ids, heldCount: Math.max(0, (missing < 0 ? count : missing) - excess) };
   }
 
@@ -82,7 +81,7 @@ export class StepLimiterClient {
     const limiter = stepLimiterKey(address);
     const ids = this.#createIds(failedClaims.length);
     const commands = ids.map((id, index): StepLimiterCommand => {
-      return { ...this.#about(id), kind: 'request', key: address.key, declared, failedClaim: failedClaims[index] };
+      return { ...this.#about(id), kind: 'request', declared, failedClaim: failedClaims[index] };
     });
     await sendInOrder(commands, (command) => this.#send(this.#lease.records, limiter, command));
     this.#deps.wake(limiter, false);
@@ -95,20 +94,19 @@ export class StepLimiterClient {
   }
 
   /** Call after `report`. A pass costs commits, so it is started only if a step may be waiting. */
-  async wakeIfNeeded({ limiter, claimedKey }: PermitReport): Promise<void> {
-    if (claimedKey !== undefined) {
-      const state = await this.#preview(this.#deps.records, limiter, claimedKey);
-      if (state === undefined || isEmpty(queueOf(state, claimedKey))) return;
+  async wakeIfNeeded({ limiter, wasClaimed }: PermitReport): Promise<void> {
+    if (wasClaimed === true) {
+      const state = await this.#preview(this.#deps.records, limiter);
+      if (state === undefined || isEmpty(queueOf(state, ONLY_KEY))) return;
     }
     this.#deps.wake(limiter, false);
   }
 
-  async #preview(records: WorkflowRecords, limiter: WorkflowKey, key: string): Promise<LimiterState | undefined> {
+  async #preview(records: WorkflowRecords, limiter: WorkflowKey): Promise<LimiterState | undefined> {
     const snapshot = await stepLimitersOf(records).read(limiter);
     if (snapshot === undefined || snapshot instanceof Error) return undefined;
-    const newCount = snapshot.commands.filter((command) => !isParked(command)).length;
-    if (newCount >= MAX_UNCONSUMED_COMMANDS) this.#deps.wake(limiter, false);
-    return previewState(snapshot, key);
+    if (snapshot.commands.length >= MAX_UNCONSUMED_COMMANDS) this.#deps.wake(limiter, false);
+    return previewState(snapshot);
   }
 
   #send(records: WorkflowRecords, limiter: WorkflowKey, command: StepLimiterCommand): Promise<void> {

@@ -285,7 +285,7 @@ function textOf({ limit, key }: StepLimitAddress): string {
 }
 
 function reportOf(kind: PermitReport['kind'], permit: StepPermit): PermitReport {
-  const { id, key, declared, state, wasClaimed } = permit;
+  const { id, declared, state, wasClaimed } = permit;
   const begunMs = state.kind === 'running' ? state.begunMs : undefined;
-  return { kind, limiter: stepLimiterKey(permit), id, begunMs, declared, claimedKey: wasClaimed ? key : undefined };
+  return { kind, limiter: stepLimiterKey(permit), id, begunMs, declared, wasClaimed };
 }
