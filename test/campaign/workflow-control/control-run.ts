@@ -85,7 +85,10 @@ class ControlWorld implements WorkerPlace {
       const report = { program: this.#program, hasFaults: this.#hasFaults, warnings: this.#warnings, first };
       this.#ledger.isOutage = false;
       if (first.record?.status === 'completed') {
-        await this.#settled(reader.fork('main', 'A', { id: 'B', from: 'final' }));
+        const fork = this.#settled(reader.fork('main', 'A', { id: 'B', from: 'final' }));
+        // A fault can leave work in doubt at the cut, and a fork then refuses to repeat it.
+        if (this.#hasFaults && !(await isAccepted(fork))) return report;
+        await fork;
         return { ...report, forked: await this.#outcome(reader, 'B') };
       }
       if (first.record?.endedMs === undefined) return report;
