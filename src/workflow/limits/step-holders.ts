@@ -1,9 +1,9 @@
 // The attempts of steps as the holders of a limiter's permits. Any worker of the store may make a pass, so this reads
 // only what needs neither a workflow's code nor its codec.
 import { seconds } from '../../core/base/options.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
 import type { LimitDependencies } from './limit-dependencies.js';
+import { LimitedRuns } from './limited-runs.js';
 import type { Permit, PermitWaiter } from './limiter-state.js';
 import type { PermitHolders } from './limiter.js';
 import { forEachInBatches, type PermitLedger } from './permit-ledger.js';
@@ -119,10 +119,9 @@ export class StepHolders implements PermitHolders<StepLimiterCommand> {
     else void records.traits.wakeUps?.send(run, clock.now(), () => Promise.resolve());
   }
 
-  async #findUnfinishedRun({ ticket }: PermitWaiter): Promise<WorkflowRecord | undefined> {
-    const read = (): Promise<WorkflowRecord | undefined> => this.#deps.records.runs.getOutline(runOfTicket(ticket));
-    const record = await this.#recordByTicket.getOrInsertComputed(ticket, read);
-    return record === undefined || hasEnded(record.status) ? undefined : record;
+  #findUnfinishedRun({ ticket }: PermitWaiter): Promise<WorkflowRecord | undefined> {
+    const { name, id } = runOfTicket(ticket);
+    return this.#recordByTicket.getOrInsertComputed(ticket, () => new LimitedRuns(name, this.#deps).findUnfinished(id));
   }
 }
 

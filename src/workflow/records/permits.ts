@@ -31,15 +31,16 @@ export class Permits {
   }
 
   grant(key: WorkflowKey, grant: PermitGrant, ticket: string, round: number | undefined): Promise<AppendAnswer> {
-    const event = createPermitGrantEvent(grant, ticket, round);
-    return this.#calls.write('granting a workflow permit', ({ store, now }) =>
-      store.append(key, event, { nowMs: now(), keepMs: 0 }),
-    );
+    return this.#append(key, createPermitGrantEvent(grant, ticket, round));
   }
 
   offer(key: WorkflowKey, offer: StepOffer): Promise<AppendAnswer> {
+    return this.#append(key, createStepOfferEvent(offer));
+  }
+
+  #append(key: WorkflowKey, event: WorkflowEvent): Promise<AppendAnswer> {
     return this.#calls.write('granting a workflow permit', ({ store, now }) =>
-      store.append(key, createStepOfferEvent(offer), { nowMs: now(), keepMs: 0 }),
+      store.append(key, event, { nowMs: now(), keepMs: 0 }),
     );
   }
 
