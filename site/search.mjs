@@ -68,5 +68,5 @@ function processTerm(term) {
 /** Guides come first. The tables of other tools' terms mention every subject, so they rank with the reference. */
 function boostDocument(id) {
   if (/\/(internals|upgrading|examples)\/|CONTRIBUTING/.test(id)) return 0.4;
-  return /\/docs\/(guides\/(?!coming-from)|getting-started|concepts)/.test(id) ? 2 : 1;
+  return /\/docs\/(guides\/(?!start\/coming-from)|getting-started|concepts)/.test(id) ? 2 : 1;
 }

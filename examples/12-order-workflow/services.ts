@@ -12,7 +12,7 @@ const Packed = z.object({ by: z.string() });
 
 export const receipts = topic('receipts', { payload: Receipt });
 
-/** A real service looks for an earlier charge or refund first. See docs/guides/payments.md. */
+/** A real service looks for an earlier charge or refund first. See docs/guides/workflows/payments.md. */
 export abstract class Payments {
   abstract charge(order: Order, idempotencyKey: string): Promise<{ readonly id: string }>;
   abstract refund(chargeId: string, idempotencyKey: string): Promise<void>;

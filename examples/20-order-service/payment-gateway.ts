@@ -17,7 +17,7 @@ const ROUND_TRIP_MS = 2;
 export class PaymentGateway {
   readonly #unanswered = new Map<string, number>();
 
-  /** A redelivered order gets the same charge. A real gateway must look it up: see docs/guides/payments.md. */
+  /** A redelivered order gets the same charge. A real gateway must look it up: see docs/guides/workflows/payments.md. */
   async charge(
     order: Order,
     amountCents: number,

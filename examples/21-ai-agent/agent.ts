@@ -20,7 +20,7 @@ export interface Services {
   readonly model: LanguageModel;
   findOrder(orderId: string): Promise<JSONValue>;
   askForApproval(refund: Refund, token: string): Promise<void>;
-  /** A real service looks for this refund first, because providers forget keys. See docs/guides/payments.md. */
+  /** A real service looks for this refund first, because providers forget keys. See docs/guides/workflows/payments.md. */
   refund(refund: Refund, idempotencyKey: string): Promise<void>;
 }
 

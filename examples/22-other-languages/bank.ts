@@ -1,5 +1,5 @@
 // A stand-in for a payment provider. It acts once for each idempotency key, and declines the card "stolen".
-// A real provider forgets keys, so its callers also need the lookup of docs/guides/payments.md.
+// A real provider forgets keys, so its callers also need the lookup of docs/guides/workflows/payments.md.
 import { Payment } from './order.js';
 
 export function createBank(log: (line: string) => void) {

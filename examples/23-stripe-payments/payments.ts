@@ -1,4 +1,4 @@
-// The payment service of docs/guides/payments.md. It asks the provider before it moves money.
+// The payment service of docs/guides/workflows/payments.md. It asks the provider before it moves money.
 import type { PoisonOutcome } from 'pulsework';
 
 export interface Bank {

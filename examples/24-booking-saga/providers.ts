@@ -1,7 +1,7 @@
 // The providers of the booking service, and fakes of them. Like a real provider, a fake does the work again unless it
 // knows the idempotency key.
 
-/** A real bank forgets keys, so look for an earlier charge or refund first. See docs/guides/payments.md. */
+/** A real bank forgets keys, so look for an earlier charge or refund first. See docs/guides/workflows/payments.md. */
 export interface Bank {
   charge(cents: number, idempotencyKey: string): Promise<string>;
   refund(paymentId: string, idempotencyKey: string): Promise<string>;

@@ -31,15 +31,15 @@ const SECTIONS: Record<string, Record<string, string[]>> = {
     File: ['FileAttemptStoreOptions'],
   },
   telemetry: { Options: ['OpenTelemetryOptions'] },
-  '../guides/workflow-steps': { 'Retries and timeouts': ['StepOptions', 'StepPolicy'] },
+  '../guides/workflows/workflow-steps': { 'Retries and timeouts': ['StepOptions', 'StepPolicy'] },
   'client-options': {
     'Connection options': ['WireOptions'],
     'Consumer options': ['ConsumerOptions'],
     'Producer options': ['ProducerOptions'],
   },
-  '../guides/dashboard': { Options: ['DashboardOptions'] },
-  '../guides/nestjs': { 'Run a handler': ['PulseworkModuleOptions'] },
-  '../guides/schemas': {
+  '../guides/production/dashboard': { Options: ['DashboardOptions'] },
+  '../guides/integrations/nestjs': { 'Run a handler': ['PulseworkModuleOptions'] },
+  '../guides/handlers/schemas': {
     'Choose a codec': ['KeyValueOptions'],
     'Derive the schema from a validator': ['DeriveOptions'],
   },

@@ -7,10 +7,13 @@ import { DRILLS_BY_PAGE } from '../campaign/incidents/incident-pages.js';
 import { Section } from '../campaign/incidents/page.js';
 import { commandsBySection } from '../stories/support/runbook-commands.js';
 import { runCli } from '../support/fixtures/run-cli.js';
-import { codeSpans, sectionOf } from './markdown.js';
+import { codeSpans, manualPages } from './markdown.js';
 import { textOf } from './source-files.js';
 
-const PAGES = sectionOf('docs/README.md', 'In an incident').match(/guides\/[\w-]+\.md/g) ?? [];
+/** The guides to dead letters and to tenants have the incidents of their subjects. */
+const PAGES = manualPages.filter((path) =>
+  /^docs\/guides\/(incidents\/|handlers\/(dead-letters|tenants)\.md)/.test(path),
+);
 /** The command prints this after an unknown flag, a missing argument or an invalid value. */
 const SYNTAX_ERROR = 'Add --help for options and examples.';
 
@@ -27,7 +30,7 @@ function argumentsOf(command: string): string[] {
 }
 
 it('the prose and tables of the incident pages contain only commands that change nothing', () => {
-  const commands = PAGES.flatMap((page) => codeSpans(textOf(`docs/${page}`))).filter((code) =>
+  const commands = PAGES.flatMap((page) => codeSpans(textOf(page))).filter((code) =>
     /^(npx )?(pulsework|pulsar-admin|psql) /.test(code),
   );
   const changing = commands.filter((command) => !isReadOnly(command));

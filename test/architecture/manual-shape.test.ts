@@ -6,7 +6,7 @@ import { textOf } from './source-files.js';
 
 const INDEX = 'docs/README.md';
 const KNOWN_LIMITS = 'docs/reference/known-limits.md';
-const RUNBOOK = 'docs/guides/runbook.md';
+const RUNBOOK = 'docs/guides/incidents/runbook.md';
 
 function linksIn(text: string): string[] {
   return [...text.matchAll(/\]\(([^)]+)\)/g)].map(([, link = '']) => link);
@@ -37,7 +37,7 @@ it('the index links to every page', () => {
 it('each removed page redirects to a page that exists', () => {
   const moves = Object.entries(JSON.parse(textOf('site/moved-pages.json')) as Record<string, string>);
 
-  expect(moves).toContainEqual(['docs/guides/workflow-operations.md', 'docs/guides/repair-workflows.md']);
+  expect(moves).toContainEqual(['docs/guides/workflow-operations.md', 'docs/guides/incidents/repair-workflows.md']);
   expect(moves.filter(([from, to]) => manualPages.includes(from) || !manualPages.includes(to.split('#')[0]!))).toEqual(
     [],
   );
@@ -46,14 +46,16 @@ it('each removed page redirects to a page that exists', () => {
 it('the production path for handlers has at most 9,000 words, including the index', () => {
   const pages = pagesUnder('Production path: handlers');
 
-  expect(pages).toEqual(expect.arrayContaining(['docs/getting-started.md', 'docs/guides/production.md']));
+  expect(pages).toEqual(expect.arrayContaining(['docs/getting-started.md', 'docs/guides/production/production.md']));
   expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(9_000);
 });
 
 it('the production path with workflows has at most 16,500 words, including the index', () => {
   const pages = [...pagesUnder('Production path: handlers'), ...pagesUnder('Production path: workflows')];
 
-  expect(pages).toEqual(expect.arrayContaining(['docs/guides/workflows.md', 'docs/guides/workflow-versioning.md']));
+  expect(pages).toEqual(
+    expect.arrayContaining(['docs/guides/workflows/workflows.md', 'docs/guides/workflows/workflow-versioning.md']),
+  );
   expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(16_500);
 });
 

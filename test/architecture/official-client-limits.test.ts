@@ -19,7 +19,7 @@ import { codeSpans, sectionOf, tableRows } from './markdown.js';
 
 // The transport does not connect before its first use.
 const official = pulsar({ serviceUrl: 'pulsar://127.0.0.1:1' });
-const rows = tableRows(sectionOf('docs/guides/official-client.md', 'Limits'));
+const rows = tableRows(sectionOf('docs/guides/integrations/official-client.md', 'Limits'));
 const cellOf = (area: string): string => rows.find(([first]) => first === area)?.[1] ?? `no row "${area}"`;
 
 /** How the table names each capability. A new capability fails to compile here. */

@@ -152,7 +152,7 @@ it.for([
   save(configText('scan'));
   const [accept] = /--accept \S+/.exec((await rehearse(['--strict'])).stdout)!;
   save(config);
-  const script = /run: \|\n(.*?\bfi)\n/s.exec(textOf('docs/guides/rehearse.md'))![1]!;
+  const script = /run: \|\n(.*?\bfi)\n/s.exec(textOf('docs/guides/production/rehearse.md'))![1]!;
   const npx = `cli=("$@"); npx() { shift; "\${cli[@]}" "$@" ${accept}; }`;
   const env = { PATH: process.env['PATH'], PULSAR_URL: url, GITHUB_OUTPUT: join(cwd, 'output') };
   writeFileSync(env.GITHUB_OUTPUT, '');

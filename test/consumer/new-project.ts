@@ -12,7 +12,8 @@ const LOCK_FILES: Readonly<Record<Manager, string>> = { npm: 'package-lock.json'
 
 /** The guide's block of commands that installs `SOURCE` with this manager and runs `init`. */
 function guideCommands(manager: Manager): string[] {
-  const blocks = textOf('docs/guides/project-setup.md').match(/(?<=^```sh\n)[^`]*pulsework init --install$/gm) ?? [];
+  const blocks =
+    textOf('docs/guides/start/project-setup.md').match(/(?<=^```sh\n)[^`]*pulsework init --install$/gm) ?? [];
   const block = blocks.find((text) => new RegExp(`^${manager} .*SOURCE$`, 'm').test(text));
   ok(block, `the guide creates no project with ${manager}`);
   return block.split('\n');

@@ -67,7 +67,7 @@ it.for([
 
     await workflows.start(agent, { id: 'chat-1', input: 'Why?' });
     const script = /```js\n(.*?)```/s.exec(
-      sectionOf('docs/guides/workflow-streams.md', 'Show the tokens in a browser'),
+      sectionOf('docs/guides/workflows/workflow-streams.md', 'Show the tokens in a browser'),
     )?.[1];
     const page = await browser.newPage();
     onTestFinished(() => page.close());

@@ -1,4 +1,4 @@
-// The services of docs/guides/other-languages.md on Pulsar and PostgreSQL. The Python programs are those of its example.
+// The services of docs/guides/workflows/remote-steps.md on Pulsar and PostgreSQL. The Python programs are those of its example.
 import { execFile, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -23,7 +23,7 @@ import { exampleClassPath, pythonWithClient } from '../support/servers/real-puls
 import type { SharedPulsar } from '../support/servers/real-pulsar/shared-pulsar.js';
 
 export const CHARGE_TIMEOUT_MS = 2_000;
-const GUIDE = textOf('docs/guides/other-languages.md');
+const GUIDE = textOf('docs/guides/workflows/remote-steps.md');
 const DEAD_LETTERS = /`([\w-]+-DLQ)`/.exec(GUIDE)![1]!;
 
 /** Prints the value of an expression to standard error, because the Pulsar client logs to standard output. */

@@ -1,4 +1,4 @@
-// The Python and Java services that docs/guides/other-languages.md describes, on Pulsar and PostgreSQL.
+// The Python and Java services that docs/guides/workflows/remote-steps.md describes, on Pulsar and PostgreSQL.
 import type { Delivery } from 'pulsework';
 import { expect } from 'vitest';
 import { postgresUrlForTest } from '../support/servers/postgres/postgres-for-test.js';

@@ -24,7 +24,7 @@ const PARTS = [1, 2, 3];
 const entries = topic('entries', { payload: z.string() });
 
 function commandsOf(heading: string): string[] {
-  const section = sectionOf('docs/guides/moving-postgresql.md', heading);
+  const section = sectionOf('docs/guides/production/moving-postgresql.md', heading);
   return [...section.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, commands = '']) => commands);
 }
 

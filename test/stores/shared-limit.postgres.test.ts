@@ -6,7 +6,7 @@ import { PostgresServer, postgresMissing } from '../support/servers/postgres/pos
 
 it("the guide's shared limit reserves turns without waiting for the standby", async ({ skip }) => {
   skip(postgresMissing() !== undefined, postgresMissing());
-  const guide = sectionOf('docs/guides/fairness.md', "Share a provider's limit");
+  const guide = sectionOf('docs/guides/handlers/tenants.md', "Share a provider's limit");
   const createTable = /CREATE TABLE rate_limits[^`]+/.exec(guide)![0];
   const reserve = /const RESERVE = `([^`]+)`/.exec(guide)![1]!;
   const server = await PostgresServer.start({ synchronous_standby_names: 'absent' });

@@ -1,5 +1,5 @@
 // Each query of docs/grafana-dashboard.json finds data in a real Prometheus that scrapes a runtime through its health
-// endpoint, as docs/guides/observability.md sets it up.
+// endpoint, as docs/guides/production/observability.md sets it up.
 import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { expect, onTestFinished, it } from 'vitest';

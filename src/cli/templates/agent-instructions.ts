@@ -31,10 +31,10 @@ A workflow's code is replayed from its history, and the replay skips finished st
   cancellations and deadlines are errors too.
 - To add, remove, rename or reorder the steps of a deployed workflow, use \`flow.patched\`
   with its name in \`patches.current\`, or a new \`version\`.
-  Read \`node_modules/pulsework/docs/guides/workflow-versioning.md\`.
+  Read \`node_modules/pulsework/docs/guides/workflows/workflow-versioning.md\`.
 - Test workflows with \`strict: true\` and \`stepResults\`, and commit \`step-results.json\`.
 - Within a version, a step must return what it returned before. Accept a changed result
   only if the code also handles the old one, which waiting runs hold.
 - Providers forget idempotency keys, so a step or handler that pays must look for an earlier
-  payment first. Read \`node_modules/pulsework/docs/guides/payments.md\`.
+  payment first. Read \`node_modules/pulsework/docs/guides/workflows/payments.md\`.
 `;

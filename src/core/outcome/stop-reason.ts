@@ -1,4 +1,4 @@
-// What follows each way in which a step or handler is stopped. See docs/guides/stopping-workflows.md.
+// What follows each way in which a step or handler is stopped. See docs/guides/workflows/sagas.md.
 import type { ErrorCode } from '../base/errors.js';
 
 export type StopReason = 'shutdown' | 'timeout' | 'cancellation' | 'termination' | 'lease lost';

@@ -14,7 +14,7 @@ import { PostgresServer } from '../../support/servers/postgres/postgres-server.j
 
 const NEXT = 'node_modules/next/dist/bin/next';
 const GUIDE_SAMPLES = ['contracts', 'cancel-order', 'connection'].map(
-  (name) => `docs/guides/workflow-client/${name}.ts`,
+  (name) => `docs/guides/workflows/workflow-client/${name}.ts`,
 );
 
 type Check = (project: string, serviceUrl: string) => Promise<void>;

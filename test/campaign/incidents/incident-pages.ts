@@ -1,4 +1,4 @@
-// The drills of each page under "In an incident" in docs/README.md.
+// The drills of each page that an operator follows in an incident.
 import type { PageDrills } from './drill.js';
 import { correctABadRelease } from './pages/correct-a-bad-release.js';
 import { databaseIncidents } from './pages/database-incidents.js';
@@ -17,17 +17,21 @@ import { workerIncidents } from './pages/worker-incidents.js';
 
 export const DRILLS_BY_PAGE: Readonly<Record<string, PageDrills>> = {
   runbook,
-  'worker-incidents': workerIncidents,
+  troubleshooting: together(troubleshooting, workerIncidents),
   'pulsar-incidents': pulsarIncidents,
-  'tenant-incidents': tenantIncidents,
-  troubleshooting,
+  tenants: tenantIncidents,
   'repair-messages': repairMessages,
-  'repair-dead-letters': repairDeadLetters,
+  'dead-letters': repairDeadLetters,
   'late-workflows': lateWorkflows,
-  'repair-workflows': repairWorkflows,
-  'repair-steps': repairSteps,
-  'roll-back': rollBack,
-  'correct-a-bad-release': correctABadRelease,
-  'database-incidents': databaseIncidents,
-  restore,
+  'repair-workflows': together(repairWorkflows, repairSteps),
+  'roll-back': together(rollBack, correctABadRelease),
+  'database-incidents': together(databaseIncidents, restore),
 };
+
+/** Joins the drills of a page's two subjects. */
+function together(first: PageDrills, second: PageDrills): PageDrills {
+  return {
+    drills: [...first.drills, ...second.drills],
+    withoutProcedure: { ...first.withoutProcedure, ...second.withoutProcedure },
+  };
+}

@@ -1,8 +1,6 @@
 // Reads the sections and code blocks of a guide, as they are printed.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { ROOT } from '../../support/repository-root.js';
+import { guideText } from '../../support/guide-text.js';
 
 export interface Block {
   readonly section: Section;
@@ -57,7 +55,7 @@ export class Section {
 
 /** The first section is the page's introduction, under the page's title. */
 export function sectionsOf(page: string): Section[] {
-  const text = readFileSync(join(ROOT, `docs/guides/${page}.md`), 'utf8');
+  const text = guideText(page);
   return text.split(/^# |\n##+ /).flatMap((part) => {
     const [heading = ''] = part.split('\n');
     return heading === '' ? [] : [new Section(page, heading, part.slice(heading.length))];

@@ -23,12 +23,12 @@ function commandIn(page: string, pattern: RegExp): string {
 export async function followTutorial(lab: NewestLab, name: string, source: string): Promise<void> {
   const parent = lab.newFolder(name);
   const project = join(parent, 'my-worker');
-  const install = commandIn('docs/guides/project-setup.md', /^npm install .*my-worker.* SOURCE$/m);
+  const install = commandIn('docs/guides/start/project-setup.md', /^npm install .*my-worker.* SOURCE$/m);
   await lab.run(parent, install.replace('SOURCE', `"${source}"`));
   await lab.run(project, `${PULSEWORK} init --install`);
   // As a colleague or a pipeline does.
   await lab.run(project, 'npm ci');
-  await lab.run(project, commandIn('docs/guides/tracing.md', /^npm install .*sdk-node.*$/m));
+  await lab.run(project, commandIn('docs/guides/production/tracing.md', /^npm install .*sdk-node.*$/m));
 
   const { dependencies, devDependencies } = readManifest(project);
   const names = Object.keys({ ...dependencies, ...devDependencies, ...readManifest(ROOT).peerDependencies });

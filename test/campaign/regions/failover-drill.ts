@@ -12,7 +12,7 @@ import { until } from '../drills/until.js';
 
 /** The failover refers to the guide to restores. No message of the drill is a day old. */
 const resetCommands = (tenant: string): string[] =>
-  new Guide('restore.md', tenant).commandsOf('Reset the cursors for a large window', { AGE: '1d' });
+  new Guide('database-incidents.md', tenant).commandsOf('Reset the cursors for a large window', { AGE: '1d' });
 
 /** With an even seed, the database's replica is further behind than the standby cluster. With an odd one, it is ahead. */
 export async function failoverDrill(site: Site, seed: number): Promise<DrillResult> {

@@ -1,4 +1,4 @@
-// Reads the commands and runs the samples of docs/guides/regions.md, as they are printed.
+// Reads the commands and runs the samples of docs/guides/production/regions.md, as they are printed.
 import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
 import pg from 'pg';

@@ -1,4 +1,4 @@
-// Follows docs/guides/regions.md on two real clusters, which all drills share.
+// Follows docs/guides/production/regions.md on two real clusters, which all drills share.
 import { minutes } from 'pulsework';
 import { postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';

@@ -1,4 +1,4 @@
-// The payment provider, which the workers reach over HTTP through the service of docs/guides/payments.md.
+// The payment provider, which the workers reach over HTTP through the service of docs/guides/workflows/payments.md.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

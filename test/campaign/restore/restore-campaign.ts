@@ -1,4 +1,4 @@
-// Follows docs/guides/restore.md on PostgreSQL and a real broker, which all runs share.
+// Follows docs/guides/incidents/database-incidents.md on PostgreSQL and a real broker, which all runs share.
 import { minutes } from 'pulsework';
 import { postgresMissing } from '../../support/servers/postgres/postgres-server.js';
 import { missingTools } from '../../support/servers/real-pulsar/artifacts.js';

@@ -1,4 +1,4 @@
-// The application of the drill, with the names that docs/guides/restore.md uses, and the courier's separate service.
+// The application of the drill, with the names that docs/guides/incidents/database-incidents.md uses, and the courier's separate service.
 import pg from 'pg';
 import { days, defineHandler, effects, minutes, retryAfter, seconds, success, topic } from 'pulsework';
 import { defineConfig, type PulseworkConfig } from 'pulsework/operations';

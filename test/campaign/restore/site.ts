@@ -40,7 +40,7 @@ export async function withSite(
   await admin.createPartitionedTopic(`persistent://${namespace}/orders`, PARTITIONS.length);
   const [database, bank, provider] = await Promise.all([Database.start(), Bank.start(), Provider.start()]);
   const settings = { namespace, databaseUrl: database.url, bankUrl: bank.url, providerUrl: provider.url };
-  const guide = new Guide('restore.md', tenant);
+  const guide = new Guide('database-incidents.md', tenant);
   const configFile = new URL('pulsework.config.ts', import.meta.url);
   const operator = new Operator({ configFile, settings, open: () => openShop(settings) });
   const traffic = new Traffic(settings, scattered(seed));

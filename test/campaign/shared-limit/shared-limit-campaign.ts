@@ -20,7 +20,7 @@ const summaries: string[] = [];
 let pulsar: RealPulsar | undefined;
 
 function samplesOfGuide(language: string): string[] {
-  const section = sectionOf('docs/guides/fairness.md', "Share a provider's limit");
+  const section = sectionOf('docs/guides/handlers/tenants.md', "Share a provider's limit");
   return [...section.matchAll(/^```(\w+)\n(.*?)^```$/gms)]
     .filter((match) => match[1] === language)
     .map((match) => match[2]!);

@@ -15,7 +15,7 @@ import { runOrderStory } from './order-story.js';
 import { STACKS, type Stack } from './stacks.js';
 import { checkStory, isAboutOrder } from './story-checks.js';
 
-const GUIDE = new URL('../../../docs/guides/tracing.md', import.meta.url);
+const GUIDE = new URL('../../../docs/guides/production/tracing.md', import.meta.url);
 const SHOP = fileURLToPath(new URL('shop', import.meta.url));
 
 class TracingStacksCampaign implements Campaign {

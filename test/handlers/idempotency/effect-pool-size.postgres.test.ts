@@ -1,4 +1,4 @@
-// The pool size that docs/guides/idempotency.md recommends, with a backlog that fills every slot.
+// The pool size that docs/guides/handlers/idempotency.md recommends, with a backlog that fills every slot.
 import { brokerMessageKey, consoleLogger, days, effects, success } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';

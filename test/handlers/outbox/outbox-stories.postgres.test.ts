@@ -1,4 +1,4 @@
-// The outbox recipes of docs/guides/outbox.md that need PostgreSQL, on three workers and a deduplicating broker.
+// The outbox recipes of docs/guides/handlers/outbox.md that need PostgreSQL, on three workers and a deduplicating broker.
 import { consoleLogger, systemClock } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';

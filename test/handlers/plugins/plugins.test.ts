@@ -1,4 +1,4 @@
-// Every hook of several plugins, in the order that docs/guides/plugins.md states, when things fail.
+// Every hook of several plugins, in the order that docs/guides/integrations/plugins.md states, when things fail.
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
   defineHandler,

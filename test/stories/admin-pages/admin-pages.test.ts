@@ -1,4 +1,4 @@
-// The recipes of docs/guides/admin-pages.md in a fleet.
+// The recipes of docs/guides/production/dashboard.md in a fleet.
 import { minutes, seconds } from 'pulsework';
 import { expect, it } from 'vitest';
 import { callAdminRoute } from './admin-route.js';
@@ -16,7 +16,7 @@ async function startMailers(workers: number) {
         if (address === 'bouncing') throw new Error('mailbox full');
         await sleep(seconds(20));
       }
-      const { Mailer } = loadRecipe('admin-pages', 'mailer.ts', { send, emptiedAtMs: () => queue.emptiedAtMs }) as {
+      const { Mailer } = loadRecipe('dashboard', 'mailer.ts', { send, emptiedAtMs: () => queue.emptiedAtMs }) as {
         Mailer: new () => object;
       };
       return { status: true, handlers: [Mailer], ...(name === 'operator' && { only: [] }) };

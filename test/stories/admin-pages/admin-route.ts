@@ -1,9 +1,9 @@
-// Calls the route of docs/guides/admin-pages.md.
+// Calls the route of docs/guides/production/dashboard.md.
 import type { Transport } from 'pulsework';
 import * as operations from 'pulsework/operations';
 import { loadRecipe } from '../support/runbook-commands.js';
 
-const { adminRoute } = loadRecipe('admin-pages', 'admin.ts', {}, { 'pulsework/operations': operations }) as {
+const { adminRoute } = loadRecipe('dashboard', 'admin.ts', {}, { 'pulsework/operations': operations }) as {
   adminRoute: (config: operations.PulseworkConfig, transport: Transport) => (request: Request) => Promise<Response>;
 };
 

@@ -1,4 +1,4 @@
-// The changes of docs/guides/changing-handlers.md, rolled out and back on three workers with work in flight.
+// The changes of docs/guides/handlers/changing-handlers.md, rolled out and back on three workers with work in flight.
 import {
   brokerMessageKey,
   days,

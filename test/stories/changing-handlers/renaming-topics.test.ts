@@ -1,4 +1,4 @@
-// A source topic is renamed as docs/guides/changing-handlers.md describes, while retries wait in its retry topic.
+// A source topic is renamed as docs/guides/handlers/changing-handlers.md describes, while retries wait in its retry topic.
 import { defineHandler, hours, minutes, poison, retryAfter, success, topic, type Delivery } from 'pulsework';
 import { Messages } from 'pulsework/operations';
 import type { TestFleet } from 'pulsework/testing';

@@ -1,4 +1,4 @@
-// The recipes and warnings for Temporal and BullMQ in docs/guides/coming-from.md, on three workers.
+// The recipes and warnings for Temporal and BullMQ in docs/guides/start/coming-from.md, on three workers.
 import { days, defineHandler, hours, minutes, seconds, topic } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import {
@@ -19,7 +19,7 @@ type Request<Input> = (workflows: TestFleet['workflows'], input: Input) => Promi
 
 it('three requests a night make one scan on each of seven nights', async () => {
   const load = (declared: object) =>
-    loadRecipe('workflow-starts', 'scan.ts', declared) as { scan: WorkflowDefinition; requestScan: Request<string> };
+    loadRecipe('workflow-client', 'scan.ts', declared) as { scan: WorkflowDefinition; requestScan: Request<string> };
   const { requestScan } = load({});
   let scans = 0;
   const fleet = await startFleet(({ sleep }) =>

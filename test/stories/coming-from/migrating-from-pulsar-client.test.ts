@@ -1,4 +1,4 @@
-// The migration from pulsar-client in docs/guides/coming-from.md on three workers.
+// The migration from pulsar-client in docs/guides/start/coming-from.md on three workers.
 import { minutes, type SubscriptionType } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/connecting.md on three workers. test/transports/broker-failures.pulsar.test.ts covers tokens and TLS.
+// The recipes of docs/guides/start/connecting.md on three workers. test/transports/broker-failures.pulsar.test.ts covers tokens and TLS.
 import { consoleLogger, minutes, poison, retryAfter, seconds, systemClock } from 'pulsework';
 import { EmbeddedBroker } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/embedded-broker.md. A durable broker has one process, which three runtimes share.
+// The recipes of docs/guides/integrations/embedded-broker.md. A durable broker has one process, which three runtimes share.
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// The end-to-end encryption of docs/guides/message-encryption.md on three workers.
+// The end-to-end encryption of docs/guides/start/connecting.md on three workers.
 import { generateKeyPairSync } from 'node:crypto';
 import { consoleLogger, poison, retryAfter, topic } from 'pulsework';
 import { DeadLetters, startApplication, type PulseworkConfig, type RunningApplication } from 'pulsework/operations';

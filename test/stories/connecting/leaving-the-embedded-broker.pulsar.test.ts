@@ -1,4 +1,4 @@
-// A service moves from the embedded broker to Pulsar, as docs/guides/embedded-broker.md describes.
+// A service moves from the embedded broker to Pulsar, as docs/guides/integrations/embedded-broker.md describes.
 import { Runtime, consoleLogger, defineHandler, success, topic, type Delivery, type Transport } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { wire } from 'pulsework/wire';

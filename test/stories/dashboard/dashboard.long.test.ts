@@ -1,4 +1,4 @@
-// The recipes of docs/guides/dashboard.md on three workers, each of which serves the dashboard.
+// The recipes of docs/guides/production/dashboard.md on three workers, each of which serves the dashboard.
 import { minutes, poison, seconds, success } from 'pulsework';
 import { dashboard, type Dashboard } from 'pulsework/dashboard';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/dead-letters.md and repair-dead-letters.md on three workers.
+// The recipes of docs/guides/handlers/dead-letters.md and repair-dead-letters.md on three workers.
 import { days, defineHandler, hours, minutes, poison, topic, type HandlerOptions } from 'pulsework';
 import { DeadLetters } from 'pulsework/operations';
 import type { TestFleet } from 'pulsework/testing';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/dependency-injection.md on three workers.
+// The recipes of docs/guides/integrations/dependency-injection.md on three workers.
 import 'reflect-metadata';
 import { Container, inject, injectable, preDestroy } from 'inversify';
 import { RuntimeRef, minutes, poison, seconds, success, type Delivery } from 'pulsework';

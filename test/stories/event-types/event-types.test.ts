@@ -1,4 +1,4 @@
-// The recipes of docs/guides/event-types.md on three workers.
+// The recipes of docs/guides/handlers/event-types.md on three workers.
 import 'reflect-metadata';
 import { Inject, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -145,7 +145,9 @@ describe('add a type', () => {
   });
 
   it("the guide's replay refunds each order once, although new workers have refunded some", async () => {
-    const command = /^npx pulsework replay .*/m.exec(sectionOf('docs/guides/event-types.md', 'Add a type'))![0];
+    const command = /^npx pulsework replay .*/m.exec(
+      sectionOf('docs/guides/handlers/event-types.md', 'Add a type'),
+    )![0];
     const { release, histories } = shop();
     const store = memoryIdempotencyStore();
     const key = ({ payload }: Delivery<Event>) => `${payload.type}/${payload.id}`;

@@ -1,4 +1,4 @@
-// The recipes for floods and shared limits in docs/guides/fairness.md, on three workers.
+// The recipes for floods and shared limits in docs/guides/handlers/tenants.md, on three workers.
 import * as pulsework from 'pulsework';
 import { defineHandler, minutes, seconds, success, topic, waitUntimed, type Delivery } from 'pulsework';
 import * as decorators from 'pulsework/decorators';
@@ -16,7 +16,7 @@ it.each(HANDLER_EVENTS)('a flood moves aside and is sent in full through %s', as
   const sent = new Set<string>();
   const fleet = await startFleet(({ sleep }) => {
     const send = (address: string) => sleep(200).then(() => void sent.add(address));
-    const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send }) as { Mailer: new () => object };
+    const { Mailer } = loadRecipe('tenants', 'mailer.ts', { send }) as { Mailer: new () => object };
     return { handlers: [Mailer] };
   });
   const flood = ids('mail', 1000);
@@ -88,8 +88,8 @@ it.each([
       'node:timers/promises': { setTimeout: sleep },
     };
     const declared = { require: (name: string) => modules[name], updateContact: (id: string) => updated.push(id) };
-    modules['./shared-limit.js'] = loadRecipe('fairness', 'shared-limit.ts', declared);
-    const { Crm } = loadRecipe('fairness', 'crm.ts', declared) as { Crm: new () => object };
+    modules['./shared-limit.js'] = loadRecipe('tenants', 'shared-limit.ts', declared);
+    const { Crm } = loadRecipe('tenants', 'crm.ts', declared) as { Crm: new () => object };
     return { handlers: [Crm] };
   });
   const contacts = ids('contact', 60);

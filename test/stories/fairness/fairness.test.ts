@@ -1,4 +1,4 @@
-// The recipes of docs/guides/fairness.md on three workers.
+// The recipes of docs/guides/handlers/tenants.md on three workers.
 import * as pulsework from 'pulsework';
 import { days, idempotent, memoryIdempotencyStore, minutes, seconds, topic, type HandlerOptions } from 'pulsework';
 import * as decorators from 'pulsework/decorators';
@@ -60,7 +60,7 @@ describe.each([
       const send = (address: string) => sleep(sendMs).then(() => void sent.push(address));
       const Subscribe = (source: never, own: object) => decorators.Subscribe(source, { ...own, ...optionsOf(source) });
       const require = (name: string) => (name === 'pulsework' ? pulsework : { ...decorators, Subscribe });
-      const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send, require }) as { Mailer: new () => object };
+      const { Mailer } = loadRecipe('tenants', 'mailer.ts', { send, require }) as { Mailer: new () => object };
       return { handlers: [Mailer] };
     });
     return { fleet, sent };

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/handlers.md on three workers.
+// The recipes of docs/guides/handlers/handlers.md on three workers.
 import { defineHandler, minutes, poison, retry, seconds, success, topic } from 'pulsework';
 import { type FleetProcess } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';

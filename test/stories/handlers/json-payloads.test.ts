@@ -1,4 +1,4 @@
-// The JSON payloads of docs/guides/handlers.md on three workers.
+// The JSON payloads of docs/guides/handlers/handlers.md on three workers.
 import { defineHandler, minutes, retry, topic } from 'pulsework';
 import { losslessJsonCodec } from 'pulsework/schemas';
 import { expect, it } from 'vitest';

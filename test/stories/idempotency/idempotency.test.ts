@@ -1,4 +1,4 @@
-// The recipes of docs/guides/idempotency.md on three workers.
+// The recipes of docs/guides/handlers/idempotency.md on three workers.
 import {
   brokerMessageKey,
   days,

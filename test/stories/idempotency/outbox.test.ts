@@ -1,4 +1,4 @@
-// The recipes of docs/guides/outbox.md on three workers.
+// The recipes of docs/guides/handlers/outbox.md on three workers.
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// docs/guides/nestjs.md: Nest does not tell a module that the bootstrap hook of another module has failed.
+// docs/guides/integrations/nestjs.md: Nest does not tell a module that the bootstrap hook of another module has failed.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

@@ -1,4 +1,4 @@
-// "Publish with an outbox" in docs/guides/nestjs.md, with the real Nest and PostgreSQL.
+// "Publish with an outbox" in docs/guides/integrations/nestjs.md, with the real Nest and PostgreSQL.
 import 'reflect-metadata';
 import * as common from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

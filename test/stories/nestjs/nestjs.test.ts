@@ -1,4 +1,4 @@
-// The recipes of docs/guides/nestjs.md. Nest starts its own runtime, so three applications join a fleet's broker.
+// The recipes of docs/guides/integrations/nestjs.md. Nest starts its own runtime, so three applications join a fleet's broker.
 import 'reflect-metadata';
 import { Inject, Module } from '@nestjs/common';
 import { NestFactory, REQUEST } from '@nestjs/core';

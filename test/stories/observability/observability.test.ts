@@ -1,4 +1,4 @@
-// The recipes of docs/guides/observability.md and tracing.md on three workers.
+// The recipes of docs/guides/production/observability.md and tracing.md on three workers.
 import { trace } from '@opentelemetry/api';
 import { hours, minutes, retryAfter, success } from 'pulsework';
 import { openTelemetry } from 'pulsework/otel';

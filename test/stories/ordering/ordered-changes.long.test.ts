@@ -105,7 +105,7 @@ it('a released key continues although its timed-out handler never returns', asyn
 
 describe("a replay to the guide's handler that keeps the latest value", () => {
   async function startWithBug() {
-    const statement = /`(UPDATE accounts SET credit_limit[^`]+)`/.exec(textOf('docs/guides/ordering.md'))![1]!;
+    const statement = /`(UPDATE accounts SET credit_limit[^`]+)`/.exec(textOf('docs/guides/handlers/ordering.md'))![1]!;
     const database = new Database(':memory:');
     onTestFinished(() => void database.close());
     database.exec(`CREATE TABLE accounts (id, credit_limit, source_partition DEFAULT '', position DEFAULT '');

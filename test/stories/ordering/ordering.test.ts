@@ -1,4 +1,4 @@
-// The recipes of docs/guides/ordering.md on three workers.
+// The recipes of docs/guides/handlers/ordering.md on three workers.
 import { readFileSync } from 'node:fs';
 import Database from 'libsql';
 import {
@@ -152,7 +152,7 @@ describe('add to a balance once', () => {
 });
 
 it("the guide's overwrite keeps the latest value through a redrive and a new partition", async () => {
-  const guide = readFileSync(new URL('../../../docs/guides/ordering.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../../docs/guides/handlers/ordering.md', import.meta.url), 'utf8');
   const overwrite = /`(UPDATE accounts SET credit_limit[^`]+)`/.exec(guide)![1]!.replaceAll('$', '?');
   const database = new Database(':memory:');
   onTestFinished(() => void database.close());

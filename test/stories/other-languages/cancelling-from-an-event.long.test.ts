@@ -1,4 +1,4 @@
-// The order of example 22, which an existing event cancels, as docs/guides/workflow-triggers.md describes.
+// The order of example 22, which an existing event cancels, as docs/guides/workflows/workflow-triggers.md describes.
 import { defineHandler, minutes, seconds, success } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
 import { WorkflowsRef, defineWorkflow, stepResult, workflowEvents } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The HTTP routes of docs/guides/other-languages.md, and the agreement of that guide with its example.
+// The HTTP routes of docs/guides/workflows/remote-steps.md, and the agreement of that guide with its example.
 import { seconds } from 'pulsework';
 import { defineWorkflow, workflowContract } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
@@ -8,7 +8,7 @@ import { workflowRoutes } from '../../../examples/22-other-languages/routes.js';
 import { textOf } from '../../architecture/source-files.js';
 import { running, startFleet } from '../support/story.js';
 
-const GUIDE = textOf('docs/guides/other-languages.md');
+const GUIDE = textOf('docs/guides/workflows/remote-steps.md');
 const EXAMPLE = 'examples/22-other-languages';
 
 /** Starts the order `a`, which returns its first two parcels. */

@@ -1,4 +1,4 @@
-// A live workflow adopts the recipe of docs/guides/payments.md while its payments are in flight.
+// A live workflow adopts the recipe of docs/guides/workflows/payments.md while its payments are in flight.
 import { hours, minutes, seconds } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

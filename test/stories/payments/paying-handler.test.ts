@@ -1,4 +1,4 @@
-// The handler of docs/guides/payments.md, as it is printed, after the answer to its charge was lost.
+// The handler of docs/guides/workflows/payments.md, as it is printed, after the answer to its charge was lost.
 import { days, hours, minutes, seconds } from 'pulsework';
 import { DeadLetters } from 'pulsework/operations';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// Three workers that run the checkout of docs/guides/payments.md for one order, on a database that can be restored.
+// Three workers that run the checkout of docs/guides/workflows/payments.md for one order, on a database that can be restored.
 import { defer, minutes, poison, topic } from 'pulsework';
 import {
   defineWorkflow,
@@ -102,7 +102,7 @@ async function createShop() {
     async backUp(): Promise<void> {
       backup = await copyOf(live);
     },
-    /** Follows docs/guides/restore.md, with a reset of the cursors. */
+    /** Follows docs/guides/incidents/database-incidents.md, with a reset of the cursors. */
     async restore(whileStopped?: () => Promise<unknown>): Promise<void> {
       await fleet.scale(0);
       live = backup;

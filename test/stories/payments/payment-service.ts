@@ -1,4 +1,4 @@
-// The service of docs/guides/payments.md, as it is printed.
+// The service of docs/guides/workflows/payments.md, as it is printed.
 import { loadRecipe } from '../support/runbook-commands.js';
 
 const BANK_METHODS = ['findUnrefunded', 'charge', 'isRefunded', 'refund'] as const;

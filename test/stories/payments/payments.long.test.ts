@@ -1,4 +1,4 @@
-// The checkout of docs/guides/payments.md, as it is printed, with a bank that forgets keys and loses answers.
+// The checkout of docs/guides/workflows/payments.md, as it is printed, with a bank that forgets keys and loses answers.
 import { days, hours, minutes, seconds } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// The remote payment of docs/guides/remote-steps.md, as it is printed, while the bank loses its answers.
+// The remote payment of docs/guides/workflows/remote-steps.md, as it is printed, while the bank loses its answers.
 import { minutes, topic } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// The handler of docs/guides/payments.md on Stripe. Each order has the right balance, or becomes a dead letter.
+// The handler of docs/guides/workflows/payments.md on Stripe. Each order has the right balance, or becomes a dead letter.
 import { minutes } from 'pulsework';
 import { DeadLetters } from 'pulsework/operations';
 import type { TestFleet } from 'pulsework/testing';

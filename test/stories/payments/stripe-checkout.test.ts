@@ -1,4 +1,4 @@
-// The checkout of docs/guides/payments.md on Stripe. Each order ends with the right balance, or waits for an operator.
+// The checkout of docs/guides/workflows/payments.md on Stripe. Each order ends with the right balance, or waits for an operator.
 import { describe, expect, it } from 'vitest';
 import { CUSTOMER, ID, openStripeCheckout } from './stripe-shop.js';
 import { PRICE } from './unreliable-bank.js';

@@ -1,4 +1,4 @@
-// Three workers that run the samples of docs/guides/payments.md with the example's `StripeBank`, the real `stripe`
+// Three workers that run the samples of docs/guides/workflows/payments.md with the example's `StripeBank`, the real `stripe`
 // client and the example's model of Stripe.
 import { hours, poison } from 'pulsework';
 import { StripeBank } from '../../../examples/23-stripe-payments/stripe-bank.js';

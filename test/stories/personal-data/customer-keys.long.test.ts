@@ -1,4 +1,4 @@
-// The advice on encryption keys in docs/guides/personal-data.md.
+// The advice on encryption keys in docs/guides/production/personal-data.md.
 import { aesGcmCodec, days, hours, idempotent, memoryIdempotencyStore, minutes, poison, success } from 'pulsework';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

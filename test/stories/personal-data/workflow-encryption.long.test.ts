@@ -1,4 +1,4 @@
-// The workflow encryption of docs/guides/personal-data.md on three workers.
+// The workflow encryption of docs/guides/production/personal-data.md on three workers.
 import { aesGcmCodec, days, minutes, seconds } from 'pulsework';
 import { defineWorkflow, signalOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

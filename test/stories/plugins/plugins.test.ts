@@ -1,4 +1,4 @@
-// The recipes of docs/guides/plugins.md on three workers.
+// The recipes of docs/guides/integrations/plugins.md on three workers.
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { defineHandler, minutes, retry, seconds, success, type Plugin } from 'pulsework';
 import { rateLimit } from 'pulsework/plugins';

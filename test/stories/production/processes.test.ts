@@ -1,4 +1,4 @@
-// The `only` option of docs/guides/processes.md: the processes of one config run different parts of it.
+// The `only` option of docs/guides/start/project-setup.md: the processes of one config run different parts of it.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

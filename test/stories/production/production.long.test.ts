@@ -1,4 +1,4 @@
-// The recipes of docs/guides/production.md on three workers.
+// The recipes of docs/guides/production/production.md on three workers.
 import {
   consoleLogger,
   hours,

@@ -1,4 +1,4 @@
-// docs/guides/regions.md on the embedded broker. The `regions` campaign follows the guide on two real clusters.
+// docs/guides/production/regions.md on the embedded broker. The `regions` campaign follows the guide on two real clusters.
 import {
   brokerMessageKey,
   days,

@@ -1,4 +1,4 @@
-// A step's result changes its form as docs/guides/rehearse.md describes, while runs wait with the old form.
+// A step's result changes its form as docs/guides/production/rehearse.md describes, while runs wait with the old form.
 import { hours, minutes } from 'pulsework';
 import { testFleet } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';

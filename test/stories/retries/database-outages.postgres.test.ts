@@ -1,4 +1,4 @@
-// "Pause while the database is down" in docs/guides/outages.md, with the real `pg`, Drizzle, Prisma and
+// "Pause while the database is down" in docs/guides/handlers/outages.md, with the real `pg`, Drizzle, Prisma and
 // PostgreSQL. The `newest` campaign has the same story for Prisma 7 and ioredis.
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { integer, pgTable, text } from 'drizzle-orm/pg-core';

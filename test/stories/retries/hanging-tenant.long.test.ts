@@ -1,4 +1,4 @@
-// The queue size of "Retry a tenant that fails alone" in docs/guides/outages.md.
+// The queue size of "Retry a tenant that fails alone" in docs/guides/handlers/outages.md.
 import { hours, minutes, seconds } from 'pulsework';
 import { expect, it } from 'vitest';
 import { loadRecipe } from '../support/runbook-commands.js';

@@ -1,4 +1,4 @@
-// The first sample of "Pause while a dependency is down" in docs/guides/retries.md, on Pulsar.
+// The first sample of "Pause while a dependency is down" in docs/guides/handlers/retries.md, on Pulsar.
 import { wire } from 'pulsework/wire';
 import { expect } from 'vitest';
 import { stoppedService } from '../../support/servers/http-service.js';

@@ -1,4 +1,4 @@
-// "Pause while a dependency is down" in docs/guides/retries.md, with real HTTP clients and a real server.
+// "Pause while a dependency is down" in docs/guides/handlers/retries.md, with real HTTP clients and a real server.
 import axios from 'axios';
 import { ServiceOutage, hours, minutes, success, topic, type Delivery } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';

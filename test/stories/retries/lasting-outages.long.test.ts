@@ -1,4 +1,4 @@
-// The recipes of docs/guides/retries.md, outages.md and transactions.md, with mixed traffic and outages that last.
+// The recipes of docs/guides/handlers/retries.md, outages.md and transactions.md, with mixed traffic and outages that last.
 import {
   days,
   defineHandler,

@@ -1,4 +1,4 @@
-// What a copy of a message keeps, according to docs/guides/retries.md and docs/guides/dead-letters.md.
+// What a copy of a message keeps, according to docs/guides/handlers/retries.md and docs/guides/handlers/dead-letters.md.
 import {
   brokerMessageKey,
   days,

@@ -1,4 +1,4 @@
-// Healthy messages keep moving while a few others hang or fail, as in docs/guides/outages.md.
+// Healthy messages keep moving while a few others hang or fail, as in docs/guides/handlers/outages.md.
 import { dependencyDown, hours, minutes, seconds, success, topic, type HandlerOptions } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/retries.md and outages.md on three workers.
+// The recipes of docs/guides/handlers/retries.md and outages.md on three workers.
 import {
   defer,
   dependencyDown,

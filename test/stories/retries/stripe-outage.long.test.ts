@@ -1,4 +1,4 @@
-// "Outlast an outage" in docs/guides/workflow-steps.md, with Stripe's SDK and a server on loopback.
+// "Outlast an outage" in docs/guides/workflows/workflow-steps.md, with Stripe's SDK and a server on loopback.
 import { ConnectionFailure, ServiceOutage, hours, minutes, on, seconds, skip, success, type Clock } from 'pulsework';
 import { testRuntime, type TestFleet } from 'pulsework/testing';
 import { defineWorkflow } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The repairs that docs/guides/runbook.md leads to, when the incident is less tidy than their examples.
+// The repairs that docs/guides/incidents/runbook.md leads to, when the incident is less tidy than their examples.
 import {
   days,
   defineHandler,
@@ -79,7 +79,7 @@ describe('correct wrong charges', () => {
       bank.refundByKey.set(dated(key), `${id} ${cents}`);
       if (!bank.answers) throw new Error('the bank did not answer');
     }
-    const { CorrectCharge } = loadRecipe('correct-a-bad-release', 'correct-charge.ts', {
+    const { CorrectCharge } = loadRecipe('roll-back', 'correct-charge.ts', {
       bank: {
         netCorrection,
         refund,
@@ -326,7 +326,7 @@ it.each([true, false])('the flood recipe is taken back (the overflow handler sta
       sleep(seconds(20)).then(() => void sent.push(address));
   const fleet = closedAfterTest(
     await testFleet((process) => {
-      const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send: sender(process) }) as { Mailer: new () => object };
+      const { Mailer } = loadRecipe('tenants', 'mailer.ts', { send: sender(process) }) as { Mailer: new () => object };
       return { handlers: [Mailer] };
     }),
   );

@@ -31,7 +31,7 @@ async function startFailedRefund(answerRefund: () => unknown = () => Promise.rej
     }),
   );
   await startOrders(fleet, 'checkout', ['A-1']);
-  const { checkout } = loadRecipe('repair-steps', 'refunded-by-hand.ts', { shop }) as { checkout: Checkout };
+  const { checkout } = loadRecipe('repair-workflows', 'refunded-by-hand.ts', { shop }) as { checkout: Checkout };
   return { fleet, done, fix: releaseOf(checkout) };
 }
 
@@ -101,7 +101,7 @@ it('runs that are cancelled during a pause of their type compensate, and start n
 it('a parked tenant waits while the others are served, and keeps its order', async () => {
   const sent: string[] = [];
   const sendMail = (address: string) => sent.push(address);
-  const { Mailer } = loadRecipe('tenant-incidents', 'parking-mailer.ts', { sendMail }) as { Mailer: new () => object };
+  const { Mailer } = loadRecipe('tenants', 'parking-mailer.ts', { sendMail }) as { Mailer: new () => object };
   Handler({ subscription: 'mailer', type: 'key-shared', ordering: 'key' })(Mailer);
   const fleet = await startFleet({ handlers: [Mailer], status: true });
   const control = (action: 'pause' | 'resume') =>

@@ -1,4 +1,4 @@
-// "Skip a compensation that was done by hand" of docs/guides/repair-steps.md, with its commands as they are printed.
+// "Skip a compensation that was done by hand" of docs/guides/incidents/repair-workflows.md, with its commands as they are printed.
 import { fixedBackoff, minutes, poison, seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
@@ -9,7 +9,7 @@ import { storeWith } from '../../support/workflow/store-with.js';
 import { commandsBySection } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
 
-const SECTION = new Map(commandsBySection('repair-steps')).get('Skip a compensation that was done by hand') ?? [];
+const SECTION = new Map(commandsBySection('repair-workflows')).get('Skip a compensation that was done by hand') ?? [];
 const [PAUSE = '', , , MARK_DONE = '', UNPAUSE = '', ...CANCEL_AND_RESUME] = SECTION;
 const redelivery = { maxDeliveries: 3, backoff: fixedBackoff(minutes(1)) };
 

@@ -692,7 +692,7 @@ incident(
     expect((await shell(site.commands.shift()!)).stdout).toMatch(/ 1 tenant-1\n +2000 tenant-99\n$/);
     await runtime.drain();
     expect(sent).not.toContain('ann');
-    const { Mailer } = loadRecipe('fairness', 'mailer.ts', { send }) as { Mailer: new () => object };
+    const { Mailer } = loadRecipe('tenants', 'mailer.ts', { send }) as { Mailer: new () => object };
     await site.deploy([Mailer]);
     await expect.poll(() => sent, WAIT).toContain('ann');
     const again = site.commands.shift()!;
@@ -751,8 +751,8 @@ incident(
   'a shared limit follows the new rate in handlers and steps',
   ["Stay within a provider's limit"],
   async (site, expect) => {
-    await site.pool.query(sqlOf('fairness'));
-    const { sharedLimit } = loadRecipe('fairness', 'shared-limit.ts') as {
+    await site.pool.query(sqlOf('tenants'));
+    const { sharedLimit } = loadRecipe('tenants', 'shared-limit.ts') as {
       sharedLimit: (pool: pg.Pool, name: string) => (run: { signal: AbortSignal }) => Promise<void>;
     };
     const turn = sharedLimit(site.pool, 'crm');

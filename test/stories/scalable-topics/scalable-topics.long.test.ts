@@ -1,4 +1,4 @@
-// The recipes of docs/guides/scalable-topics.md on three workers. The embedded broker never splits a segment, so
+// The recipes of docs/guides/handlers/scalable-topics.md on three workers. The embedded broker never splits a segment, so
 // test/handlers/topics/scalable-topics.pulsar.test.ts covers splits, merges, registration and migration.
 import { defineHandler, minutes, poison, retry, retryAfter, seconds, success, topic } from 'pulsework';
 import { memoryOutbox, type FleetProcess, type TestFleet } from 'pulsework/testing';

@@ -1,4 +1,4 @@
-// "Keep the type of an Avro event" from docs/guides/schemas.md, on three workers.
+// "Keep the type of an Avro event" from docs/guides/handlers/schemas.md, on three workers.
 import { defineHandler, minutes, success, topic } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { defineWorkflow, startOn } from 'pulsework/workflow';

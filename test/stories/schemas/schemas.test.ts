@@ -1,4 +1,4 @@
-// The recipes of docs/guides/schemas.md on three workers.
+// The recipes of docs/guides/handlers/schemas.md on three workers.
 import { defineHandler, minutes, retryAfter, seconds, success, topic } from 'pulsework';
 import { avroCodec, avroFormat } from 'pulsework/avro';
 import { autoCodec, jsonSchemaCodec } from 'pulsework/schemas';

@@ -124,7 +124,7 @@ it('each API process gets the replies to its requests, although the replying ser
 });
 
 it("the guide's KEDA triggers see the retries that wait while no worker runs", async () => {
-  const triggers = [...textOf('docs/guides/scaling.md').matchAll(/ topic: (\S+)\n +subscription: (\S+)/g)];
+  const triggers = [...textOf('docs/guides/production/scaling.md').matchAll(/ topic: (\S+)\n +subscription: (\S+)/g)];
   const charged: string[] = [];
   const fleet = await startFleet(
     billing((delivery) => (delivery.attempt === 1 ? retryAfter(hours(1)) : collectInto(charged)(delivery)), {

@@ -1,4 +1,4 @@
-// docs/guides/stopping-workflows.md: a cancellation or a deadline reaches a step that is halfway through its work.
+// docs/guides/workflows/sagas.md: a cancellation or a deadline reaches a step that is halfway through its work.
 import { PulseworkError, minutes, poison, seconds } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow, type ExtendedStep } from 'pulsework/workflow';

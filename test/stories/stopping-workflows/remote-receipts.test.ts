@@ -1,4 +1,4 @@
-// A stopped run refunds a remote charge that has begun, as in docs/guides/remote-steps.md.
+// A stopped run refunds a remote charge that has begun, as in docs/guides/workflows/remote-steps.md.
 import {
   defineHandler,
   dependencyDown,

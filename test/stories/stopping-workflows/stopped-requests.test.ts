@@ -1,4 +1,4 @@
-// What becomes of the remote requests and updates around a stopped run, as in docs/guides/stopping-workflows.md.
+// What becomes of the remote requests and updates around a stopped run, as in docs/guides/workflows/sagas.md.
 import { defineHandler, minutes, seconds, success, topic, type Delivery } from 'pulsework';
 import { defineWorkflow, remoteStep, stepResult, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';

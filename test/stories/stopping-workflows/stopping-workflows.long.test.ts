@@ -1,4 +1,4 @@
-// The recipes of docs/guides/stopping-workflows.md on three workers, and each way in which work stops.
+// The recipes of docs/guides/workflows/sagas.md on three workers, and each way in which work stops.
 import { days, defineHandler, hours, minutes, seconds, success, topic } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import {

@@ -44,7 +44,7 @@ export function billingService(owedById: Readonly<Record<string, number>>) {
       await flow.child(deliver, id, { id: `parcel-${id}` });
     },
   });
-  const { CorrectCharge } = loadRecipe('correct-a-bad-release', 'correct-charge.ts', {
+  const { CorrectCharge } = loadRecipe('roll-back', 'correct-charge.ts', {
     bank: { charge: correctBy(1), refund: correctBy(-1), netCorrection: async (id: string) => corrected[id] ?? 0 },
     centsOwed: async (id: string) => owedById[id],
   }) as { CorrectCharge: new () => { run(): Promise<number> } };

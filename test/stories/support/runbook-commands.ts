@@ -1,6 +1,4 @@
 // Reads the commands of the incident guides, and the recipes of any guide, as they are printed.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import * as timers from 'node:timers/promises';
 import { compileFunction } from 'node:vm';
 import { transformSync } from 'esbuild';
@@ -9,9 +7,8 @@ import * as decorators from 'pulsework/decorators';
 import * as workflow from 'pulsework/workflow';
 import * as zod from 'zod';
 import { codeBlocksOf } from '../../campaign/incidents/page.js';
-import { ROOT } from '../../support/repository-root.js';
+import { guideText } from '../../support/guide-text.js';
 
-const guide = (name: string) => readFileSync(join(ROOT, `docs/guides/${name}.md`), 'utf8');
 const blocksOf = (text: string, language: string) =>
   codeBlocksOf(text)
     .filter((block) => block.language === language)
@@ -19,15 +16,13 @@ const blocksOf = (text: string, language: string) =>
 
 const INCIDENT_GUIDES = [
   'runbook',
-  'worker-incidents',
+  'troubleshooting',
   'pulsar-incidents',
-  'tenant-incidents',
+  'tenants',
   'repair-messages',
-  'repair-steps',
   'late-workflows',
   'repair-workflows',
   'roll-back',
-  'correct-a-bad-release',
   'database-incidents',
 ];
 /** The sections that the gate follows on Pulsar. The `drills` campaign follows every dangerous one. */
@@ -51,7 +46,7 @@ const WITH_STORY = new Set([
 
 /** An indented line continues a command. */
 export function commandsBySection(name: string): (readonly [string, string[]])[] {
-  return guide(name)
+  return guideText(name)
     .split('\n## ')
     .map((section) => {
       const commands = blocksOf(section, 'sh').flatMap((block) => block.replaceAll(/\\\n */g, '').split(/\n(?! )/));
@@ -66,7 +61,7 @@ export const INCIDENTS = new Map([
   ...commandsBySection('personal-data').filter(([heading]) => heading === "Erase a customer's data"),
 ]);
 
-export const sqlOf = (name: string) => blocksOf(guide(name), 'sql')[0]!;
+export const sqlOf = (name: string) => blocksOf(guideText(name), 'sql')[0]!;
 
 /**
  * Runs the sample that begins with a comment naming `file`.
@@ -74,7 +69,7 @@ export const sqlOf = (name: string) => blocksOf(guide(name), 'sql')[0]!;
  * @param modules further imports, by their specifiers
  */
 export function loadRecipe(name: string, file: string, declared: object = {}, modules: object = {}): unknown {
-  const source = blocksOf(guide(name), 'ts').find((block) => block.startsWith(`// ${file}`))!;
+  const source = blocksOf(guideText(name), 'ts').find((block) => block.startsWith(`// ${file}`))!;
   const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
   const { code } = transformSync(source, { loader: 'ts', format: 'cjs', tsconfigRaw });
   const imports: Record<string, unknown> = {

@@ -1,4 +1,4 @@
-// The broadcasts of docs/guides/tables.md on three workers.
+// The broadcasts of docs/guides/handlers/tables.md on three workers.
 import { defineHandler, minutes, retry, seconds, success, type Delivery, type HandlerOptions } from 'pulsework';
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { Messages, rehearse } from 'pulsework/operations';

@@ -1,4 +1,4 @@
-// A table's key is deleted after added partitions have moved it, as docs/guides/tables.md describes.
+// A table's key is deleted after added partitions have moved it, as docs/guides/handlers/tables.md describes.
 import { Runtime, consoleLogger, table, topic } from 'pulsework';
 import { wire } from 'pulsework/wire';
 import { expect } from 'vitest';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/tables.md on three workers.
+// The recipes of docs/guides/handlers/tables.md on three workers.
 import 'reflect-metadata';
 import { gunzipSync } from 'node:zlib';
 import { Inject, Module } from '@nestjs/common';

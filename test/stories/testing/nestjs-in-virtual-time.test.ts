@@ -1,4 +1,4 @@
-// The NestJS test of docs/guides/nestjs.md.
+// The NestJS test of docs/guides/integrations/nestjs.md.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

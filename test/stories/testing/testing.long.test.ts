@@ -1,4 +1,4 @@
-// The rolling deploy of docs/guides/testing-failures.md with a release that is not safe.
+// The rolling deploy of docs/guides/testing/testing-failures.md with a release that is not safe.
 import { hours } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/transactions.md on three workers.
+// The recipes of docs/guides/handlers/transactions.md on three workers.
 import { minutes, seconds, success } from 'pulsework';
 import { memoryAttemptStore } from 'pulsework/testing';
 import { expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// docs/guides/workflow-callbacks.md: an answer counts from its arrival, and one that nothing reads leaves a warning.
+// docs/guides/workflows/workflow-callbacks.md: an answer counts from its arrival, and one that nothing reads leaves a warning.
 import { days, hours, minutes, seconds, topic } from 'pulsework';
 import { defineWorkflow, resolveOn, workflowContract, workflowEvents, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-// The checkout of docs/guides/workflow-callbacks.md, as it is printed, leaves no payment open and ships nothing unpaid.
+// The checkout of docs/guides/workflows/workflow-callbacks.md, as it is printed, leaves no payment open and ships nothing unpaid.
 import { hours, minutes, poison } from 'pulsework';
 import type { WorkflowDefinition } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// The debounce and batch recipes of docs/guides/workflow-callbacks.md on three workers.
+// The debounce and batch recipes of docs/guides/workflows/workflow-callbacks.md on three workers.
 import { aesGcmCodec, minutes, seconds, topic } from 'pulsework';
 import type { FleetRelease } from 'pulsework/testing';
 import { Workflow, defineWorkflow, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The callback recipes of docs/guides/workflow-callbacks.md on three workers.
+// The callback recipes of docs/guides/workflows/workflow-callbacks.md on three workers.
 import { aesGcmCodec, days, hours, minutes, seconds, topic } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import {

@@ -1,4 +1,4 @@
-// "Shut the API down" of docs/guides/workflow-client.md, with a real HTTP server.
+// "Shut the API down" of docs/guides/workflows/workflow-client.md, with a real HTTP server.
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';

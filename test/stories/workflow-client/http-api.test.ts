@@ -1,4 +1,4 @@
-// The HTTP API of docs/guides/workflow-client.md on three workers.
+// The HTTP API of docs/guides/workflows/workflow-client.md on three workers.
 import { minutes, seconds } from 'pulsework';
 import { memoryOutbox } from 'pulsework/testing';
 import { defineWorkflow, startOn } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/workflow-client.md on three workers.
+// The recipes of docs/guides/workflows/workflow-client.md on three workers.
 import { minutes, poison, seconds, success } from 'pulsework';
 import { Query, Signal, Update, Workflow, WorkflowsRef, defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

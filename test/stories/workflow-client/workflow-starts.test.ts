@@ -1,4 +1,4 @@
-// The start options of docs/guides/workflow-client.md on three workers.
+// The start options of docs/guides/workflows/workflow-client.md on three workers.
 import { hours, minutes, seconds } from 'pulsework';
 import { rehearse } from 'pulsework/operations';
 import type { TestFleet } from 'pulsework/testing';

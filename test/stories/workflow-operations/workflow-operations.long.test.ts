@@ -1,4 +1,4 @@
-// The recipes of docs/guides/repair-workflows.md on three workers.
+// The recipes of docs/guides/incidents/repair-workflows.md on three workers.
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// The schedules in a config, from docs/guides/workflow-schedules.md, through deploys of three workers.
+// The schedules in a config, from docs/guides/workflows/workflow-schedules.md, through deploys of three workers.
 import 'reflect-metadata';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';

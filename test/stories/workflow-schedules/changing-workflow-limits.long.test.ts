@@ -1,4 +1,4 @@
-// The limits of docs/guides/workflow-triggers.md are changed, half rolled out and rolled back.
+// The limits of docs/guides/workflows/workflow-triggers.md are changed, half rolled out and rolled back.
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type WorkflowLimits } from 'pulsework/workflow';

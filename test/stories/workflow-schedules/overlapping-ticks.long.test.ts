@@ -1,4 +1,4 @@
-// docs/guides/workflow-schedules.md: the runs of a schedule hang, are retried, or meet a rollback.
+// docs/guides/workflows/workflow-schedules.md: the runs of a schedule hang, are retried, or meet a rollback.
 import { hours, minutes, poison, seconds } from 'pulsework';
 import type { FleetProcess } from 'pulsework/testing';
 import {

@@ -1,4 +1,4 @@
-// docs/guides/workflow-triggers.md, "Limit concurrency and rate": two releases of one version disagree about a limit.
+// docs/guides/workflows/workflow-triggers.md, "Limit concurrency and rate": two releases of one version disagree about a limit.
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type WorkflowLimits } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The limits of docs/guides/workflow-triggers.md and the heartbeats of large-workflows.md on three workers.
+// The limits of docs/guides/workflows/workflow-triggers.md and the heartbeats of large-workflows.md on three workers.
 import { minutes, seconds } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

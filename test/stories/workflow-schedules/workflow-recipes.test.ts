@@ -1,4 +1,4 @@
-// Recipes of docs/guides/workflow-schedules.md and workflow-steps.md on three workers.
+// Recipes of docs/guides/workflows/workflow-schedules.md and workflow-steps.md on three workers.
 import { days, minutes, poison, seconds } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { WorkflowError, defineWorkflow, scheduledTime, type RunningStep } from 'pulsework/workflow';

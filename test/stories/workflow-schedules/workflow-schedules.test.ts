@@ -1,4 +1,4 @@
-// The recipes of docs/guides/workflow-schedules.md on three workers.
+// The recipes of docs/guides/workflows/workflow-schedules.md on three workers.
 import { hours, minutes, seconds } from 'pulsework';
 import { defineWorkflow, scheduledTime, type ScheduleOptions } from 'pulsework/workflow';
 import { expect, it } from 'vitest';

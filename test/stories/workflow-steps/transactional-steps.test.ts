@@ -1,4 +1,4 @@
-// The recipes of docs/guides/transactional-steps.md on three workers.
+// The recipes of docs/guides/workflows/transactional-steps.md on three workers.
 import { aesGcmCodec, days, minutes, poison, seconds, topic, type EffectStore, type RecordedOutcome } from 'pulsework';
 import {
   FakeClock,

@@ -1,4 +1,4 @@
-// The maps and long histories of docs/guides/workflow-steps.md and large-workflows.md on three workers.
+// The maps and long histories of docs/guides/workflows/workflow-steps.md and large-workflows.md on three workers.
 import { minutes, seconds } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The agent of docs/guides/workflow-streams.md, with a model and a browser that do not follow the script.
+// The agent of docs/guides/workflows/workflow-streams.md, with a model and a browser that do not follow the script.
 import type { AddressInfo } from 'node:net';
 import { APICallError } from 'ai';
 import { MockLanguageModelV3 } from 'ai/test';

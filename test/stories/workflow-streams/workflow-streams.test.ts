@@ -1,4 +1,4 @@
-// The recipes of docs/guides/workflow-streams.md on three workers.
+// The recipes of docs/guides/workflows/workflow-streams.md on three workers.
 import { aesGcmCodec, days, hours, minutes, poison, seconds } from 'pulsework';
 import type { FleetProcess, TestFleet } from 'pulsework/testing';
 import { defineWorkflow, workflowContract, type ExtendedFlow, type WorkflowClient } from 'pulsework/workflow';

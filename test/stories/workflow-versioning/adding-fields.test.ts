@@ -1,4 +1,4 @@
-// docs/guides/changing-contracts.md: a release adds a field, a query or an update, and its rollout stands halfway.
+// docs/guides/workflows/workflow-versioning.md: a release adds a field, a query or an update, and its rollout stands halfway.
 import { minutes, seconds, topic } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import {

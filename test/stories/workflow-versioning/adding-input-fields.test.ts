@@ -1,4 +1,4 @@
-// docs/guides/changing-contracts.md, "Add an input field": callers send the field while old workers are still running.
+// docs/guides/workflows/workflow-versioning.md, "Add an input field": callers send the field while old workers are still running.
 import { minutes, seconds, topic } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, startOn, type WorkflowOptions } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// docs/guides/changing-contracts.md, "Change a trigger": old workers forward messages while a rollout is halfway.
+// docs/guides/workflows/workflow-versioning.md, "Change a trigger": old workers forward messages while a rollout is halfway.
 import { hours, minutes, seconds, skip, topic } from 'pulsework';
 import type { FleetRelease, TestFleet } from 'pulsework/testing';
 import {

@@ -1,4 +1,4 @@
-// docs/guides/workflow-versioning.md: a retry brings back a run of an earlier release, and a rollback brings back its code.
+// docs/guides/workflows/workflow-versioning.md: a retry brings back a run of an earlier release, and a rollback brings back its code.
 import { minutes, poison, topic } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, startOn } from 'pulsework/workflow';

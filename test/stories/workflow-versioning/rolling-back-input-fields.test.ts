@@ -1,4 +1,4 @@
-// docs/guides/changing-contracts.md, "Add an input field": the release is rolled back while its senders have the field.
+// docs/guides/workflows/workflow-versioning.md, "Add an input field": the release is rolled back while its senders have the field.
 import { hours, minutes, seconds, topic } from 'pulsework';
 import { rehearse } from 'pulsework/operations';
 import type { TestFleet } from 'pulsework/testing';

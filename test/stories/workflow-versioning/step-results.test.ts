@@ -1,4 +1,4 @@
-// A step's result is what its type says, or the worker says why it is not. See docs/guides/workflow-versioning.md.
+// A step's result is what its type says, or the worker says why it is not. See docs/guides/workflows/workflow-versioning.md.
 import { isDeepStrictEqual } from 'node:util';
 import { hours, minutes, seconds } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';

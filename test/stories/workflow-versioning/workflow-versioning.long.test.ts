@@ -1,4 +1,4 @@
-// docs/guides/workflow-versioning.md: each kind of change is rolled out, stopped halfway and rolled back.
+// docs/guides/workflows/workflow-versioning.md: each kind of change is rolled out, stopped halfway and rolled back.
 import { hours, minutes, seconds, skip, topic } from 'pulsework';
 import type { FleetRelease, TestFleet, TestFleetOptions } from 'pulsework/testing';
 import {

@@ -1,4 +1,4 @@
-// The saga of docs/guides/workflows.md, as it is printed, against a ledger and a courier outside the workers.
+// The saga of docs/guides/workflows/workflows.md, as it is printed, against a ledger and a courier outside the workers.
 import { hours, minutes, seconds } from 'pulsework';
 import { checkSaga, type SagaScenario } from 'pulsework/testing';
 import type { WorkflowDefinition } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The first workflows of the tutorial and of docs/guides/workflows.md, on three workers.
+// The first workflows of the tutorial and of docs/guides/workflows/workflows.md, on three workers.
 import 'reflect-metadata';
 import * as inversify from 'inversify';
 import { days, minutes, seconds } from 'pulsework';

@@ -1,4 +1,4 @@
-// "Log from a workflow" of docs/guides/workflows.md on three workers.
+// "Log from a workflow" of docs/guides/workflows/workflows.md on three workers.
 import { minutes, poison, seconds, type LogFields } from 'pulsework';
 import { rehearse } from 'pulsework/operations';
 import { replayHistory, testWorkflow, type FleetProcess } from 'pulsework/testing';

@@ -1,4 +1,4 @@
-// The recipes of docs/guides/workflows.md, workflow-patterns.md and child-workflows.md on three workers.
+// The recipes of docs/guides/workflows/workflows.md, workflow-patterns.md and child-workflows.md on three workers.
 import { days, defineHandler, hours, minutes, poison, seconds, topic } from 'pulsework';
 import {
   defineWorkflow,

@@ -87,7 +87,7 @@ test("the guide lists the dashboard's pages that need status", async ({ module, 
     Workflows: 'workflows',
     Schedules: 'schedules',
   };
-  const rows = tableRows(sectionOf('docs/guides/official-client.md', 'Limits'));
+  const rows = tableRows(sectionOf('docs/guides/integrations/official-client.md', 'Limits'));
   const listed = rows.find(([area]) => area === 'Dashboard pages without `status`')?.[1] ?? '';
 
   for (const [page, route] of Object.entries(routeByPage)) {

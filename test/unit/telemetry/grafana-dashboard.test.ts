@@ -93,7 +93,12 @@ async function inTime(clock: FakeClock, work: Promise<void>): Promise<void> {
 }
 
 it('every Prometheus metric and label named in the documentation or an alert is exported by the runtime', () => {
-  const paths = ['guides/observability', 'guides/tracing', 'guides/scaling', 'reference/telemetry'];
+  const paths = [
+    'guides/production/observability',
+    'guides/production/tracing',
+    'guides/production/scaling',
+    'reference/telemetry',
+  ];
   const pages = paths.map((path) => textOf(`docs/${path}.md`)).join('') + ALERT_RULES;
   const written = [...pages.matchAll(/\b(?:pulsework|messaging)_\w+/g)].map(([word]) => word);
   const known = new Set([...exported].flatMap(([metric, labels]) => [metric, ...labels]));

@@ -1,4 +1,4 @@
-// The event topic is read again after a restore of the workflow store, as in docs/guides/restore.md.
+// The event topic is read again after a restore of the workflow store, as in docs/guides/incidents/database-incidents.md.
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// The rules of docs/guides/workflow-streams.md, on one worker in virtual time.
+// The rules of docs/guides/workflows/workflow-streams.md, on one worker in virtual time.
 import { defineHandler, seconds, topic } from 'pulsework';
 import { replayHistory, testWorkflow } from 'pulsework/testing';
 import { Workflow, defineWorkflow, stepResult, workflowContract, type ExtendedFlow } from 'pulsework/workflow';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/database-incidents.md.
+// The drills of docs/guides/incidents/database-incidents.md.
 import type { PageDrills } from '../drill.js';
 import { automaticFailover, promotion } from './database-incidents/failovers.js';
 import { ownQueriesFail, storesDown } from './database-incidents/outages.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/pulsar-incidents.md.
+// The drills of docs/guides/incidents/pulsar-incidents.md.
 import assert from 'node:assert/strict';
 import type { Finding } from 'pulsework/operations';
 import { untilNoBacklog } from '../backlogs.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/repair-dead-letters.md.
+// The drills of docs/guides/handlers/dead-letters.md.
 import type { PageDrills } from '../drill.js';
 import { JAVA_LETTERS } from './repair-dead-letters/java-letters.js';
 import { PURGES } from './repair-dead-letters/purges.js';

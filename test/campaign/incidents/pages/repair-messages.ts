@@ -1,4 +1,4 @@
-// The drills of docs/guides/repair-messages.md.
+// The drills of docs/guides/incidents/repair-messages.md.
 import type { PageDrills } from '../drill.js';
 import { BLOCKED_KEYS } from './repair-messages/blocked-keys.js';
 import { DUPLICATES } from './repair-messages/duplicates.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/repair-steps.md.
+// The drills of docs/guides/incidents/repair-workflows.md.
 import type { PageDrills } from '../drill.js';
 import { hangingShipment, lingeringRuns, remotePayment } from './repair-steps/cancelled-runs.js';
 import { hangingStep, unansweredRequest } from './repair-steps/hanging-steps.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/repair-workflows.md.
+// The drills of docs/guides/incidents/repair-workflows.md.
 import type { PageDrills } from '../drill.js';
 import { blockedByBug, blockedByDeploy, givenUpWhileBlocked } from './repair-workflows/blocked-runs.js';
 import { loopAfterStep, loopAfterTimer } from './repair-workflows/endless-loops.js';

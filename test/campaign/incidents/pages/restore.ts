@@ -1,4 +1,4 @@
-// The drills of docs/guides/restore.md.
+// The drills of docs/guides/incidents/database-incidents.md.
 import assert from 'node:assert/strict';
 import { days, minutes } from 'pulsework';
 import type { Drill, PageDrills } from '../drill.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/roll-back.md.
+// The drills of docs/guides/incidents/roll-back.md.
 import type { PageDrills } from '../drill.js';
 import { changedMessages, changedWorkflows } from './roll-back/one-way-changes.js';
 import { badCode, missingVersion, newTriggers, scheduleInput } from './roll-back/rollbacks.js';

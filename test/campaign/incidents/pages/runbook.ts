@@ -1,4 +1,4 @@
-// The drills of docs/guides/runbook.md.
+// The drills of docs/guides/incidents/runbook.md.
 import assert from 'node:assert/strict';
 import { TOKEN_SETTINGS, tokenOf } from '../../../support/servers/real-pulsar/cluster/token-settings.js';
 import type { Drill, PageDrills } from '../drill.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/tenant-incidents.md.
+// The drills of docs/guides/handlers/tenants.md.
 import assert from 'node:assert/strict';
 import { untilNoBacklog } from '../backlogs.js';
 import type { Drill, PageDrills } from '../drill.js';

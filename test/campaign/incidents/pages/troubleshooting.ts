@@ -1,4 +1,4 @@
-// The drills of docs/guides/troubleshooting.md.
+// The drills of docs/guides/incidents/troubleshooting.md.
 import type { PageDrills } from '../drill.js';
 import { MISSING_GRANTS } from './troubleshooting/missing-grants.js';
 import { REJECTED_ROWS } from './troubleshooting/outbox.js';

@@ -1,4 +1,4 @@
-// The drills of docs/guides/worker-incidents.md.
+// The drills of docs/guides/incidents/troubleshooting.md.
 import assert from 'node:assert/strict';
 import type { Drill, PageDrills } from '../drill.js';
 import { each, numbered } from '../numbered.js';
@@ -251,7 +251,7 @@ const providerLimit: Drill = {
     await site.expectEffects(each([...rejected, 'waiting-1'], ['sync']));
 
     await site.paste(site.section("Share a provider's limit", 'fairness').block(0));
-    await site.addSamplesOf('fairness');
+    await site.addSamplesOf('tenants');
     await site.deploy('shared-limit');
     await site.pasteTwice(section.block(2));
     const burst = numbered('burst', 40);

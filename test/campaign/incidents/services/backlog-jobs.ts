@@ -1,4 +1,4 @@
-// The handlers and workflows that docs/guides/worker-incidents.md names.
+// The handlers and workflows that docs/guides/incidents/troubleshooting.md names.
 import { days, defineHandler, fixedBackoff, poison, seconds, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { rateLimit } from 'pulsework/plugins';

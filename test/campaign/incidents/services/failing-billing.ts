@@ -1,4 +1,4 @@
-// The billing service whose dead letters docs/guides/repair-dead-letters.md repairs. A release is a list of its changes.
+// The billing service whose dead letters docs/guides/handlers/dead-letters.md repairs. A release is a list of its changes.
 import { defineHandler, poison, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { z } from 'zod';

@@ -1,4 +1,4 @@
-// The workflows and schedules that docs/guides/late-workflows.md names.
+// The workflows and schedules that docs/guides/incidents/late-workflows.md names.
 import { fixedBackoff, skip, topic, type SkipOutcome } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';

@@ -1,4 +1,4 @@
-// The handlers that docs/guides/repair-messages.md names, apart from the one whose subscription changes.
+// The handlers that docs/guides/incidents/repair-messages.md names, apart from the one whose subscription changes.
 import { days, defineHandler, fixedBackoff, idempotent, minutes, seconds, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresIdempotencyStore } from 'pulsework/postgres';

@@ -1,4 +1,4 @@
-// The changes in the table of docs/guides/roll-back.md that the previous release cannot take over. `CHANGES` lists
+// The changes in the table of docs/guides/incidents/roll-back.md that the previous release cannot take over. `CHANGES` lists
 // those of the deployed release.
 import { aesGcmCodec, defineHandler, success, topic, type Plugin } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';

@@ -1,4 +1,4 @@
-// The billing of docs/guides/pulsar-incidents.md, a second subscription of its topic, and an unrelated handler.
+// The billing of docs/guides/incidents/pulsar-incidents.md, a second subscription of its topic, and an unrelated handler.
 import { days, defineHandler, fixedBackoff, idempotent, poison, skip, success, topic } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { defineConfig } from 'pulsework/operations';

@@ -1,4 +1,4 @@
-// The handler and workflows that docs/guides/correct-a-bad-release.md names. The first release has their bugs.
+// The handler and workflows that docs/guides/incidents/roll-back.md names. The first release has their bugs.
 import { defineHandler, fixedBackoff, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';

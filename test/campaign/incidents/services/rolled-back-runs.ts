@@ -1,4 +1,4 @@
-// The releases of docs/guides/roll-back.md whose runs finish after a rollback, or wait for their version.
+// The releases of docs/guides/incidents/roll-back.md whose runs finish after a rollback, or wait for their version.
 import { defineHandler, fixedBackoff, seconds, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';

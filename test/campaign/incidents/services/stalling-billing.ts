@@ -1,4 +1,4 @@
-// The handlers and the outbox that docs/guides/troubleshooting.md gets moving again.
+// The handlers and the outbox that docs/guides/incidents/troubleshooting.md gets moving again.
 import { days, defer, defineHandler, idempotent, poison, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresIdempotencyStore, postgresOutbox } from 'pulsework/postgres';

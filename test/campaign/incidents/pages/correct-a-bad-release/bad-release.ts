@@ -1,4 +1,4 @@
-// The beginning that the drills of docs/guides/correct-a-bad-release.md share.
+// The beginning that the drills of docs/guides/incidents/roll-back.md share.
 import type { PricedWorkflow } from '../../services/priced-orders.js';
 import type { Site } from '../../site.js';
 
