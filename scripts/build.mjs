@@ -19,7 +19,7 @@ import { EMIT, ROOT, runStep } from './step.mjs';
  */
 async function embedDashboardAssets(compiled) {
   const code = `export async function loadAssets() {\n  return ${JSON.stringify(await bundleAssets())};\n}\n`;
-  writeFileSync(join(compiled, 'src/dashboard/http/assets.js'), code);
+  writeFileSync(join(compiled, 'src/tools/dashboard/http/assets.js'), code);
 }
 
 rmSync(DIST, { recursive: true, force: true });

@@ -29,15 +29,15 @@ import {
   type SqliteTableOptions,
 } from './stores/sqlite/application/sqlite-table-options.js';
 import { SqliteWorkflowStore } from './stores/sqlite/application/sqlite-workflow-store.js';
-import type { WorkflowStore } from './ports/workflow-store.js';
-import { SyncOutbox } from './runtime/effects/outbox.js';
+import type { WorkflowStore } from './ports/workflow/workflow-store.js';
+import { SyncOutbox } from './handlers/effects/outbox.js';
 import { systemProcessTable } from './system/process-table.js';
 import { withVolatilityCheck } from './stores/sqlite/database/volatility-check.js';
 import { consoleLogger } from './system/console-logger.js';
 import { systemClock } from './system/system-clock.js';
 import { isCallerFromTransaction, txOfRunningCaller } from './system/transaction-run.js';
 
-export { NO_ENTRY } from './core/records/metadata-rules.js';
+export { NO_ENTRY } from './core/formats/metadata-rules.js';
 export type { SqliteStoreOptions } from './stores/sqlite/broker/sqlite-broker-options.js';
 export type { SqliteDatabase, SqliteDatabaseClass } from './stores/sqlite/database/sqlite-driver.js';
 export type { SqliteIdempotencyStore } from './stores/sqlite/application/sqlite-idempotency-store.js';
@@ -48,7 +48,7 @@ export type {
   SqliteUserDatabaseOptions,
   SqliteTableOptions,
 } from './stores/sqlite/application/sqlite-table-options.js';
-export type { SyncOutbox } from './runtime/effects/outbox.js';
+export type { SyncOutbox } from './handlers/effects/outbox.js';
 export type {
   BrokerChange,
   DurableBrokerStore,

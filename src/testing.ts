@@ -26,8 +26,8 @@ export type { FleetDeployOptions, TestFleetOptions } from './testing/fleet/test-
 export type { FleetProcess, FleetRelease } from './testing/fleet/fleet-process.js';
 export type { FleetWorker } from './testing/fleet/fleet-worker.js';
 export type { FleetLogLine } from './testing/fleet/fleet-world.js';
-export type { InjectedFaults } from './broker/clients/broker-faults.js';
-export type { FaultName, FaultOptions, FaultRule, FaultTime } from './broker/clients/fault-options.js';
+export type { InjectedFaults } from './pulsar/broker/clients/broker-faults.js';
+export type { FaultName, FaultOptions, FaultRule, FaultTime } from './pulsar/broker/clients/fault-options.js';
 export { AttemptMemory, memoryAttemptStore } from './stores/memory/memory-attempt-store.js';
 export type { MemoryAttemptStoreOptions } from './stores/memory/memory-attempt-store.js';
 export { WorkflowTest, testWorkflow } from './testing/workflow/test-workflow.js';

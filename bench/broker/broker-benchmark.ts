@@ -1,8 +1,8 @@
 // The embedded broker alone: publish, dispatch, acknowledge. There is nothing to compare it with; it is what both sides
 // of the other benchmarks stand on. Once as clients of the broker itself, in lots, and once message by message through
 // its transport, where each step is a promise that is awaited.
-import type { ConsumerSink, DeliveredEntry } from '../../src/broker/dispatch/broker-consumer.js';
-import { EmbeddedBroker } from '../../src/broker/embedded-broker.js';
+import type { ConsumerSink, DeliveredEntry } from '../../src/pulsar/broker/dispatch/broker-consumer.js';
+import { EmbeddedBroker } from '../../src/pulsar/broker/embedded-broker.js';
 import type { MessageId } from '../../src/core/message/message-id.js';
 import { embedded } from '../../src/embedded.js';
 import { systemClock } from '../../src/system/system-clock.js';

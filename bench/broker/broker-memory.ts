@@ -1,6 +1,6 @@
 // What a backlog costs: bytes per message that waits on a subscription, beyond its payload. With a key of its own, as
 // most have; properties are the user's and come on top.
-import { EmbeddedBroker } from '../../src/broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../src/pulsar/broker/embedded-broker.js';
 import { systemClock } from '../../src/system/system-clock.js';
 import { PAYLOAD, SUBSCRIPTION, TOPIC_NAME } from '../harness/workload.js';
 

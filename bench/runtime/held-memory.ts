@@ -2,7 +2,7 @@
 // heap in the same run. Run: node --expose-gc --import tsx bench/runtime/held-memory.ts
 import type { MessageId } from '../../src/core/message/message-id.js';
 import { minutes } from '../../src/core/base/options.js';
-import { NegativeAckTracker } from '../../src/messaging/redelivery/negative-ack-tracker.js';
+import { NegativeAckTracker } from '../../src/pulsar/shared/redelivery/negative-ack-tracker.js';
 import { systemClock } from '../../src/system/system-clock.js';
 
 const HELD = 50_000;

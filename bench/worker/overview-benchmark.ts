@@ -3,9 +3,9 @@
 import { dashboard } from '../../src/dashboard.js';
 import { embedded } from '../../src/embedded.js';
 import { Runtime, consoleLogger, defineHandler, success } from '../../src/index.js';
-import type { Overview } from '../../src/operations/monitor/types.js';
-import { internalsOf } from '../../src/runtime/runtime.js';
-import { STATUS_TOPIC, encodeReport } from '../../src/runtime/status/status-messages.js';
+import type { Overview } from '../../src/tools/operations/monitor/types.js';
+import { internalsOf } from '../../src/handlers/runtime.js';
+import { STATUS_TOPIC, encodeReport } from '../../src/handlers/status/status-messages.js';
 import { Stopwatch } from '../harness/stopwatch.js';
 import type { Benchmark, Measurement } from '../harness/variant.js';
 

@@ -2,11 +2,11 @@
 import { z } from 'zod';
 import { embedded } from '../../src/embedded.js';
 import { Runtime } from '../../src/index.js';
-import { performAction } from '../../src/operations/workflows/actions.js';
-import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import { searchAll, selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
-import { StepsAtRiskFinder } from '../../src/operations/workflows/steps-at-risk.js';
-import type { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { performAction } from '../../src/tools/operations/workflows/actions.js';
+import { performBulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import { searchAll, selectWorkflows } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { StepsAtRiskFinder } from '../../src/tools/operations/workflows/steps-at-risk.js';
+import type { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { Workflows, defineWorkflow, type WorkflowStore } from '../../src/workflow.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';

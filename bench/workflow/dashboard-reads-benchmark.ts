@@ -1,11 +1,11 @@
 // The reads behind a page of the workflow list and behind the preview of a bulk retry, on a database that is 1 ms away.
 import { z } from 'zod';
-import { previewBulkAction } from '../../src/dashboard/routes/bulk-preview.js';
-import { failureOf, readRequests } from '../../src/dashboard/routes/run-facts.js';
-import { listWorkflowRows } from '../../src/dashboard/routes/workflow-list.js';
+import { previewBulkAction } from '../../src/tools/dashboard/routes/bulk-preview.js';
+import { failureOf, readRequests } from '../../src/tools/dashboard/routes/run-facts.js';
+import { listWorkflowRows } from '../../src/tools/dashboard/routes/workflow-list.js';
 import { embedded } from '../../src/embedded.js';
 import { Runtime } from '../../src/index.js';
-import { searchAll } from '../../src/operations/workflows/bulk-selection.js';
+import { searchAll } from '../../src/tools/operations/workflows/bulk-selection.js';
 import { Workflows, defineWorkflow, type WorkflowStore } from '../../src/workflow.js';
 import type { Benchmark, Measurement, Variant } from '../harness/variant.js';
 import { silentLogger } from '../runtime/runtime-benchmark.js';

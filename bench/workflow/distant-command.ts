@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import pg from 'pg';
 import { embedded } from '../../src/embedded.js';
 import { Runtime } from '../../src/index.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { postgresWorkflowStore } from '../../src/postgres.js';
 import { WorkflowClient, type WorkflowClientOptions } from '../../src/workflow.js';
 import { Stopwatch } from '../harness/stopwatch.js';

@@ -1,6 +1,6 @@
 // The progress and results of redrives and purges. They run on the server, so every tab shows them.
 import type { VNode } from 'preact';
-import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
+import type { RedriveOrPurgeJob } from '../../src/tools/operations/dead-letters/browsing/types.js';
 import { Action } from '../frame/actions.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { Badge, Card, Time, type Tone } from '../frame/layout.js';

@@ -5,8 +5,8 @@ import type {
   RedriveOrPurgeRequest,
   RedriveOrPurgeJob,
   LetterFilter,
-} from '../../src/operations/dead-letters/browsing/types.js';
-import type { HandlerSummary } from '../../src/operations/monitor/types.js';
+} from '../../src/tools/operations/dead-letters/browsing/types.js';
+import type { HandlerSummary } from '../../src/tools/operations/monitor/types.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { createPost, type Post } from '../frame/api.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';

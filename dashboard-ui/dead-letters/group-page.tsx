@@ -1,6 +1,6 @@
 // The letters of one kind of failure.
 import type { VNode } from 'preact';
-import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import type { LettersResponse } from '../../src/tools/dashboard/routes/dead-letters.js';
 import { formatCount } from '../frame/format.js';
 import { Badge, Card, Facts, Loaded, PageHeader, Time } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';

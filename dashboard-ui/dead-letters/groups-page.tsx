@@ -1,7 +1,7 @@
 // All dead letters, grouped by fingerprint.
 import type { VNode } from 'preact';
-import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
-import type { GroupPage, LetterGroup } from '../../src/operations/dead-letters/browsing/types.js';
+import type { LettersResponse } from '../../src/tools/dashboard/routes/dead-letters.js';
+import type { GroupPage, LetterGroup } from '../../src/tools/operations/dead-letters/browsing/types.js';
 import { formatCount, plural, shortTopic } from '../frame/format.js';
 import { Badge, Card, Loaded, PageHeader, Time } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';

@@ -1,6 +1,6 @@
 // One dead letter: its failure, payload and origin.
 import type { VNode } from 'preact';
-import type { LetterResponse, LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import type { LetterResponse, LettersResponse } from '../../src/tools/dashboard/routes/dead-letters.js';
 import { formatTime } from '../frame/format.js';
 import { Badge, Card, Facts, Loaded, Notice, PageHeader } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';

@@ -1,6 +1,6 @@
 // A page of letters, with the buttons that redrive or purge the selected letters or all matches.
 import type { VNode } from 'preact';
-import type { LetterFilter, LetterRow, Page } from '../../src/operations/dead-letters/browsing/types.js';
+import type { LetterFilter, LetterRow, Page } from '../../src/tools/operations/dead-letters/browsing/types.js';
 import { formatCount } from '../frame/format.js';
 import { Card, Time } from '../frame/layout.js';
 import { href } from '../frame/router.js';

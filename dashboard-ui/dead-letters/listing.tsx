@@ -1,7 +1,7 @@
 // The parts that the lists of groups and letters share. Their search and page number are in the URL.
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { IndexStatus, LetterFilter, Page } from '../../src/operations/dead-letters/browsing/types.js';
+import type { IndexStatus, LetterFilter, Page } from '../../src/tools/operations/dead-letters/browsing/types.js';
 import { formatCount } from '../frame/format.js';
 import { Empty, Field, Notice } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';

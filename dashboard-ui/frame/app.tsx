@@ -2,7 +2,7 @@
 import './app.css';
 import type { VNode } from 'preact';
 import { useErrorBoundary, useLayoutEffect, useMemo, useRef } from 'preact/hooks';
-import type { Session } from '../../src/dashboard/routes/session.js';
+import type { Session } from '../../src/tools/dashboard/routes/session.js';
 import { Toasts } from './actions.js';
 import { messageOf } from './api.js';
 import { Badge, Loaded, Notice, PageHeader } from './layout.js';

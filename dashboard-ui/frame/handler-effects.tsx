@@ -1,6 +1,6 @@
 // What else happens when an operator makes a handler run: its pause does not hold it back, and it publishes its outputs.
 import type { VNode } from 'preact';
-import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
+import type { HandlerSummary, Overview } from '../../src/tools/operations/monitor/types.js';
 import { shortTopic } from './format.js';
 import { Notice } from './layout.js';
 import { Preview } from './preview.js';

@@ -1,7 +1,7 @@
 // Gives components the facts about the server that they are signed in to.
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Session } from '../../src/dashboard/routes/session.js';
+import type { Session } from '../../src/tools/dashboard/routes/session.js';
 
 interface BrowserSession extends Session {
   /** How far the server's clock is ahead of the browser's. */

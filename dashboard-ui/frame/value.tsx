@@ -1,7 +1,7 @@
 // Shows a payload, result or stack trace as text.
 import type { ComponentChildren, VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { ValuePreview } from '../../src/dashboard/value-preview.js';
+import type { ValuePreview } from '../../src/tools/dashboard/value-preview.js';
 import { toast } from './actions.js';
 import { download, messageOf } from './api.js';
 import { formatBytes } from './format.js';

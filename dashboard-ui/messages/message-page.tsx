@@ -1,6 +1,6 @@
 // One message: its payload, and what each handler has done with it.
 import type { VNode } from 'preact';
-import type { MessageChoices, MessageResponse, ShownMessage } from '../../src/dashboard/routes/messages.js';
+import type { MessageChoices, MessageResponse, ShownMessage } from '../../src/tools/dashboard/routes/messages.js';
 import { shortTopic } from '../frame/format.js';
 import { HandlerLink } from '../frame/handler-name.js';
 import { Card, Empty, Facts, Loaded, PageHeader, Time } from '../frame/layout.js';

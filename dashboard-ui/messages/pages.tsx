@@ -1,7 +1,7 @@
 // The Messages view: lists, finds, opens and publishes messages.
 import type { VNode } from 'preact';
-import type { MessageChoices } from '../../src/dashboard/routes/messages.js';
-import type { FindResult, MessageStory } from '../../src/operations/messages/types.js';
+import type { MessageChoices } from '../../src/tools/dashboard/routes/messages.js';
+import type { FindResult, MessageStory } from '../../src/tools/operations/messages/types.js';
 import { Action } from '../frame/actions.js';
 import { formatTime, plural, shortTopic } from '../frame/format.js';
 import { Card, Empty, Field, Loaded, PageHeader, Time } from '../frame/layout.js';

@@ -1,6 +1,6 @@
 // The retries that wait for a handler.
 import type { VNode } from 'preact';
-import type { RetriesResult } from '../../src/operations/messages/types.js';
+import type { RetriesResult } from '../../src/tools/operations/messages/types.js';
 import { Action, toast } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { formatTime, plural } from '../frame/format.js';

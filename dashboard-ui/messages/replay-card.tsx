@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { REDACTED_TEXT } from '../../src/core/base/released-texts.js';
-import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
+import type { ReplayJob } from '../../src/tools/dashboard/routes/replay.js';
 import { Action } from '../frame/actions.js';
 import { useHandlerLabel } from '../frame/handler-name.js';
 import { Card, Notice } from '../frame/layout.js';

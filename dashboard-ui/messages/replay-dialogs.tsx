@@ -1,9 +1,9 @@
 // Starts a replay: the form, and the confirmation of what it has counted.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { MessageChoices } from '../../src/dashboard/routes/messages.js';
-import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
-import type { Overview } from '../../src/operations/monitor/types.js';
+import type { MessageChoices } from '../../src/tools/dashboard/routes/messages.js';
+import type { ReplayJob } from '../../src/tools/dashboard/routes/replay.js';
+import type { Overview } from '../../src/tools/operations/monitor/types.js';
 import { Action, Dialog } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { plural } from '../frame/format.js';

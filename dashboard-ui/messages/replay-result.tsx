@@ -1,6 +1,6 @@
 // What a replay selects, and what it has done or would do.
 import type { VNode } from 'preact';
-import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
+import type { ReplayJob } from '../../src/tools/dashboard/routes/replay.js';
 import { formatCount, formatTime, plural } from '../frame/format.js';
 import { HandlerName } from '../frame/handler-name.js';
 import { Facts, Stat, Stats } from '../frame/layout.js';

@@ -1,7 +1,7 @@
 // The list of problems at the top of the overview.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { AttentionItem, Overview } from '../../src/operations/monitor/types.js';
+import type { AttentionItem, Overview } from '../../src/tools/operations/monitor/types.js';
 import { Badge, Card, Notice } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 import { SCOPES, TONES } from './figures.js';

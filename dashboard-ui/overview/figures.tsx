@@ -1,6 +1,6 @@
 // Figures and labels that the overview and the handler view share.
 import type { JSX } from 'preact';
-import type { StatsAvailability, HandlerStatus, WorkerFigures } from '../../src/operations/monitor/types.js';
+import type { StatsAvailability, HandlerStatus, WorkerFigures } from '../../src/tools/operations/monitor/types.js';
 import { shortTopic } from '../frame/format.js';
 import { Badge, Notice } from '../frame/layout.js';
 

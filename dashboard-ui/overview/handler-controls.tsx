@@ -1,7 +1,7 @@
 // The buttons that pause and resume a handler, and the message about which workers confirmed a command.
 import type { JSX } from 'preact';
-import type { HandlerDetail } from '../../src/operations/monitor/types.js';
-import type { CommandResult } from '../../src/operations/workers/worker-commands.js';
+import type { HandlerDetail } from '../../src/tools/operations/monitor/types.js';
+import type { CommandResult } from '../../src/tools/operations/workers/worker-commands.js';
 import { Action, toast } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { plural } from '../frame/format.js';

@@ -1,7 +1,7 @@
 // The tables of the handler view.
 import type { JSX } from 'preact';
-import type { WithWorkerId, HandlerDetail, WorkerScope } from '../../src/operations/monitor/types.js';
-import type { BlockedKeyRow, TruncatedList, MessageReference } from '../../src/runtime/status/report-types.js';
+import type { WithWorkerId, HandlerDetail, WorkerScope } from '../../src/tools/operations/monitor/types.js';
+import type { BlockedKeyRow, TruncatedList, MessageReference } from '../../src/handlers/status/report-types.js';
 import { Action } from '../frame/actions.js';
 import { formatCount, formatDuration, plural } from '../frame/format.js';
 import { Badge, Card, Empty, Time } from '../frame/layout.js';

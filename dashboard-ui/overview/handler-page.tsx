@@ -1,7 +1,7 @@
 // The handler view: status, figures, charts and controls of one handler.
 import type { JSX } from 'preact';
-import type { HandlerDetail, SubscriptionSample } from '../../src/operations/monitor/types.js';
-import type { ActivityPoint } from '../../src/runtime/status/handler-activity.js';
+import type { HandlerDetail, SubscriptionSample } from '../../src/tools/operations/monitor/types.js';
+import type { ActivityPoint } from '../../src/handlers/status/handler-activity.js';
 import { formatCount, formatDuration, formatRate, formatTime, plural } from '../frame/format.js';
 import { Loaded, Notice, PageHeader, Stat, Stats } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';

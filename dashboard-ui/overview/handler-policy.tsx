@@ -1,6 +1,6 @@
 // The retry policy and the settings of a handler.
 import type { JSX } from 'preact';
-import type { HandlerDetail } from '../../src/operations/monitor/types.js';
+import type { HandlerDetail } from '../../src/tools/operations/monitor/types.js';
 import { formatCount, formatDuration } from '../frame/format.js';
 import { Card, Facts } from '../frame/layout.js';
 

@@ -1,7 +1,7 @@
 // The figures of all handlers, with the columns grouped by scope.
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
+import type { HandlerSummary, Overview } from '../../src/tools/operations/monitor/types.js';
 import { formatCount, formatDuration, formatRate } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';

@@ -1,7 +1,7 @@
 // The backlog of the outbox, on the overview.
 import type { JSX } from 'preact';
-import type { PENDING_ROW_COUNT_LIMIT } from '../../src/core/records/outbox-record.js';
-import type { OutboxFigures } from '../../src/operations/monitor/types.js';
+import type { PENDING_ROW_COUNT_LIMIT } from '../../src/core/formats/outbox-record.js';
+import type { OutboxFigures } from '../../src/tools/operations/monitor/types.js';
 import { formatCount, formatDuration } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { Table, type Column } from '../frame/table.js';

@@ -1,6 +1,6 @@
 // The overview: problems first, then the table and the graph of handlers.
 import type { JSX } from 'preact';
-import type { Overview } from '../../src/operations/monitor/types.js';
+import type { Overview } from '../../src/tools/operations/monitor/types.js';
 import { plural } from '../frame/format.js';
 import { Card, Empty, Loaded, PageHeader } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';

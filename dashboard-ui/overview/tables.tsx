@@ -1,6 +1,6 @@
 // The size and state of each table, on the overview.
 import type { JSX } from 'preact';
-import type { TableFigures, WorkerScope } from '../../src/operations/monitor/types.js';
+import type { TableFigures, WorkerScope } from '../../src/tools/operations/monitor/types.js';
 import { formatBytes, formatCount, formatDuration, plural, shortTopic } from '../frame/format.js';
 import { Badge, Card } from '../frame/layout.js';
 import { Table, type Column } from '../frame/table.js';

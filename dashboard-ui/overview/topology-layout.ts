@@ -1,6 +1,6 @@
 // Positions topics, handlers and workflows. Each connected group has its own layout, so that groups can wrap on the page.
 import { Graph, graphlib, layout, type EdgeLabel, type GraphLabel, type NodeLabel, type Point } from '@dagrejs/dagre';
-import type { HandlerSummary, WorkflowSummary } from '../../src/operations/monitor/types.js';
+import type { HandlerSummary, WorkflowSummary } from '../../src/tools/operations/monitor/types.js';
 import { shortSource } from './figures.js';
 
 export interface Wiring extends Pick<

@@ -1,7 +1,7 @@
 // The graph of topics, handlers and workflows. Nodes are ordinary links on top of an SVG with the edges.
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { HandlerSummary, Overview } from '../../src/operations/monitor/types.js';
+import type { HandlerSummary, Overview } from '../../src/tools/operations/monitor/types.js';
 import { formatCount, formatRate, plural } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';

@@ -1,6 +1,6 @@
 // What waits, for what, and for how long, on the overview.
 import type { JSX } from 'preact';
-import type { WaitRow } from '../../src/operations/monitor/types.js';
+import type { WaitRow } from '../../src/tools/operations/monitor/types.js';
 import { formatCount, formatDuration } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { href } from '../frame/router.js';

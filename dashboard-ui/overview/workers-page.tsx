@@ -1,6 +1,6 @@
 // The list of all workers that report their status.
 import type { JSX } from 'preact';
-import type { WorkerList, WorkerRow } from '../../src/operations/monitor/types.js';
+import type { WorkerList, WorkerRow } from '../../src/tools/operations/monitor/types.js';
 import { formatCount, formatRate, plural } from '../frame/format.js';
 import { Badge, Card, Empty, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { Table, type Column } from '../frame/table.js';

@@ -1,8 +1,8 @@
 // The warnings of a bulk dialog: first what the change will do, then what it leaves out.
 import type { VNode } from 'preact';
-import type { Obstacle } from '../../src/dashboard/routes/bulk-preview.js';
-import type { LeftOutWorkflow } from '../../src/operations/workflows/selected-workflow.js';
-import type { WorkflowKey } from '../../src/ports/workflow-store.js';
+import type { Obstacle } from '../../src/tools/dashboard/routes/bulk-preview.js';
+import type { LeftOutWorkflow } from '../../src/tools/operations/workflows/selected-workflow.js';
+import type { WorkflowKey } from '../../src/ports/workflow/workflow-store.js';
 import { describeKey } from '../../src/workflow/define/workflow-errors.js';
 import { plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';

@@ -1,8 +1,8 @@
 // Asks the server what a bulk action would do with the selected rows, or with all matches of a search.
-import type { BulkPreview } from '../../src/dashboard/routes/bulk-preview.js';
-import type { WorkflowRow } from '../../src/dashboard/routes/workflow-views.js';
-import type { BulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import type { WorkflowKey } from '../../src/ports/workflow-store.js';
+import type { BulkPreview } from '../../src/tools/dashboard/routes/bulk-preview.js';
+import type { WorkflowRow } from '../../src/tools/dashboard/routes/workflow-views.js';
+import type { BulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import type { WorkflowKey } from '../../src/ports/workflow/workflow-store.js';
 import { get } from '../frame/api.js';
 import type { Filters } from '../frame/search-form.js';
 import type { Choice } from './rerun-controls.js';

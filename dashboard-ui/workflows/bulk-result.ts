@@ -1,7 +1,7 @@
 // Says what a bulk change has done, skipped and not sent, and which of its requests have to wait.
-import type { Delay } from '../../src/dashboard/routes/bulk-preview.js';
-import type { BulkResult } from '../../src/operations/workflows/bulk-actions.js';
-import type { WorkflowKey } from '../../src/ports/workflow-store.js';
+import type { Delay } from '../../src/tools/dashboard/routes/bulk-preview.js';
+import type { BulkResult } from '../../src/tools/operations/workflows/bulk-actions.js';
+import type { WorkflowKey } from '../../src/ports/workflow/workflow-store.js';
 import { formatCount, plural } from '../frame/format.js';
 
 export interface BulkChange {

@@ -1,6 +1,6 @@
 // Warns that a cancellation is a repeat, or may leave the effect of a failing step behind.
 import type { VNode } from 'preact';
-import type { WorkflowSelection } from '../../src/operations/workflows/bulk-selection.js';
+import type { WorkflowSelection } from '../../src/tools/operations/workflows/bulk-selection.js';
 import { plural } from '../frame/format.js';
 import { Notice } from '../frame/layout.js';
 import { Preview } from '../frame/preview.js';

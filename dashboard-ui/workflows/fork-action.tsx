@@ -1,7 +1,7 @@
 // Starts a copy of an ended workflow, from its failure or from a step of its timeline.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SpanRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SpanRow, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { Action } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { Field } from '../frame/layout.js';

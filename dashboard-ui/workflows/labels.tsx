@@ -1,6 +1,6 @@
 // The badges, links and names that the workflow pages share.
 import type { VNode } from 'preact';
-import type { SpanRow, WorkflowRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SpanRow, WorkflowRow, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { Badge, Notice, type Tone } from '../frame/layout.js';
 import { href } from '../frame/router.js';
 

@@ -2,9 +2,9 @@
 // every step that it marks.
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { MarkSelection } from '../../src/operations/workflows/bulk-marks.js';
-import { describeMark, nameStuckStep, warningsAboutMark } from '../../src/operations/workflows/mark-texts.js';
-import type { Mark } from '../../src/workflow/records/stuck-commands.js';
+import type { MarkSelection } from '../../src/tools/operations/workflows/bulk-marks.js';
+import { describeMark, nameStuckStep, warningsAboutMark } from '../../src/tools/operations/workflows/mark-texts.js';
+import type { Mark } from '../../src/workflow/storage/runs/stuck-commands.js';
 import { Action, Dialog } from '../frame/actions.js';
 import { get, type Post } from '../frame/api.js';
 import { formatCount, plural } from '../frame/format.js';

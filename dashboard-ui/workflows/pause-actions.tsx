@@ -1,7 +1,7 @@
 // Pauses a workflow or its type. The end of a pause can move money, so it asks first.
 import type { VNode } from 'preact';
-import type { TypePause } from '../../src/dashboard/routes/workflow-changes.js';
-import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { TypePause } from '../../src/tools/dashboard/routes/workflow-changes.js';
+import type { WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { Action } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { Badge } from '../frame/layout.js';

@@ -1,8 +1,8 @@
 // Sends a query to a workflow, and shows the answer.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import type { ValuePreview } from '../../src/dashboard/value-preview.js';
+import type { WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
+import type { ValuePreview } from '../../src/tools/dashboard/value-preview.js';
 import { Action } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { formatTime } from '../frame/format.js';

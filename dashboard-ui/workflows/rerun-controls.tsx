@@ -1,7 +1,7 @@
 // The choices of a retry or fork, and the preview of the work that they repeat.
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import { FROM_LABEL, KEEP_FINISHED_LABEL } from '../../src/dashboard/command-wording.js';
+import { FROM_LABEL, KEEP_FINISHED_LABEL } from '../../src/tools/dashboard/command-wording.js';
 import { Field, Notice } from '../frame/layout.js';
 import { Preview } from '../frame/preview.js';
 import { usePoll, type Poll } from '../frame/use-poll.js';

@@ -1,7 +1,7 @@
 // Resumes a stuck or blocked workflow. The dialog names the work that runs again.
 import type { VNode } from 'preact';
-import type { StuckFacts, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { nameStuckStep } from '../../src/operations/workflows/mark-texts.js';
+import type { StuckFacts, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
+import { nameStuckStep } from '../../src/tools/operations/workflows/mark-texts.js';
 import { Action } from '../frame/actions.js';
 import { formatCount } from '../frame/format.js';
 import { PauseDelay } from './run-state.js';

@@ -2,8 +2,8 @@
 // two answers.
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SpanRow, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { KEEP_ORDER_LABEL } from '../../src/workflow/records/stuck-answers.js';
+import type { SpanRow, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
+import { KEEP_ORDER_LABEL } from '../../src/workflow/storage/runs/stuck-answers.js';
 import { Dialog, toast } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { useSession } from '../frame/session.js';

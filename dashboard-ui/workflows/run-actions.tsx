@@ -1,6 +1,6 @@
 // The buttons at the top of a workflow's page.
 import type { VNode } from 'preact';
-import type { WaitingStartsView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { WaitingStartsView, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { Action, toast } from '../frame/actions.js';
 import { download, messageOf, type Post } from '../frame/api.js';
 import { Field, Notice } from '../frame/layout.js';

@@ -1,6 +1,6 @@
 // The badges and notices that say what a workflow waits for, including its pauses and pending requests.
 import type { VNode } from 'preact';
-import type { RelatedView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { RelatedView, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { formatCount } from '../frame/format.js';
 import { Badge, Notice } from '../frame/layout.js';
 import { href } from '../frame/router.js';

@@ -1,7 +1,7 @@
 // Lists schedules, shows one, and pauses, resumes or triggers it.
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import type { ScheduleRow, ScheduleView } from '../../src/dashboard/routes/schedules.js';
+import type { ScheduleRow, ScheduleView } from '../../src/tools/dashboard/routes/schedules.js';
 import { Action, toast } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { Badge, Card, Empty, Facts, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';

@@ -1,6 +1,6 @@
 // Lists workflows. The filters and the position are in the URL.
 import type { VNode } from 'preact';
-import type { ListedWorkflow, WorkflowList } from '../../src/dashboard/routes/workflow-views.js';
+import type { ListedWorkflow, WorkflowList } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { formatDuration, plural } from '../frame/format.js';
 import { Badge, Card, Empty, Loaded, Notice, PageHeader, Time } from '../frame/layout.js';
 import { href, navigate, type PageProps } from '../frame/router.js';

@@ -1,6 +1,6 @@
 // The attempts, result and error of one timeline row.
 import type { VNode } from 'preact';
-import type { SpanView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SpanView, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { formatDuration, formatTime } from '../frame/format.js';
 import { Card, Facts, Loaded, Time } from '../frame/layout.js';
 import { usePoll } from '../frame/use-poll.js';

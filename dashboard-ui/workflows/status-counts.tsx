@@ -1,6 +1,6 @@
 // The number of workflows with each status that match the other filters. Each count links to its workflows.
 import type { VNode } from 'preact';
-import type { StatusCount } from '../../src/operations/workflows/match-counts.js';
+import type { StatusCount } from '../../src/tools/operations/workflows/match-counts.js';
 import { formatCount } from '../frame/format.js';
 import { href } from '../frame/router.js';
 import type { Filters } from '../frame/search-form.js';

@@ -1,9 +1,9 @@
 // The questions that a stuck workflow has for an operator, each with its answers.
 import type { VNode } from 'preact';
-import type { StuckFacts, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
-import { nameStuckStep } from '../../src/operations/workflows/mark-texts.js';
-import type { StuckStepSummary } from '../../src/operations/workflows/marks.js';
-import { KEEP_ORDER_LABEL, answersOf, type StuckAnswer } from '../../src/workflow/records/stuck-answers.js';
+import type { StuckFacts, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
+import { nameStuckStep } from '../../src/tools/operations/workflows/mark-texts.js';
+import type { StuckStepSummary } from '../../src/tools/operations/workflows/marks.js';
+import { KEEP_ORDER_LABEL, answersOf, type StuckAnswer } from '../../src/workflow/storage/runs/stuck-answers.js';
 import { formatCount } from '../frame/format.js';
 import { Card } from '../frame/layout.js';
 import { Table } from '../frame/table.js';

@@ -1,7 +1,7 @@
 // Draws spans as bars on a time axis. Only the rows near the viewport are in the document.
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { SpanRow, TimelineView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SpanRow, TimelineView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { formatDuration, formatTime, plural } from '../frame/format.js';
 import { TONES, kindText } from './labels.js';
 

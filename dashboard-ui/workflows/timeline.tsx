@@ -1,7 +1,7 @@
 // The timeline of a workflow, with its filters and the details of the selected row.
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { SpanRow, TimelineView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SpanRow, TimelineView, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { formatCount, plural } from '../frame/format.js';
 import { Card, Empty, Loaded } from '../frame/layout.js';
 import { href, navigate } from '../frame/router.js';

@@ -1,7 +1,7 @@
 // Sends a change for many workflows in parts, and reports the result. Closing the dialog stops it.
 import { useRef, useState } from 'preact/hooks';
-import type { BulkResult } from '../../src/operations/workflows/bulk-actions.js';
-import type { WorkflowKey } from '../../src/ports/workflow-store.js';
+import type { BulkResult } from '../../src/tools/operations/workflows/bulk-actions.js';
+import type { WorkflowKey } from '../../src/ports/workflow/workflow-store.js';
 import { toast } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { describeProgress, type BulkChange, type BulkProgress } from './bulk-result.js';

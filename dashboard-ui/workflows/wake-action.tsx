@@ -1,6 +1,6 @@
 // Ends or moves a sleep or a delayed start.
 import type { VNode } from 'preact';
-import type { SleepView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { SleepView, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { Action } from '../frame/actions.js';
 import type { Post } from '../frame/api.js';
 import { formatTime } from '../frame/format.js';

@@ -1,6 +1,6 @@
 // The page of one workflow.
 import type { ComponentChildren, VNode } from 'preact';
-import type { RelatedView, WorkflowView } from '../../src/dashboard/routes/workflow-views.js';
+import type { RelatedView, WorkflowView } from '../../src/tools/dashboard/routes/workflow-views.js';
 import { formatCount, formatDuration, formatTime, shortTopic } from '../frame/format.js';
 import { Card, Facts, Loaded, PageHeader } from '../frame/layout.js';
 import { href, type PageProps } from '../frame/router.js';

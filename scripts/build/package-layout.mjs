@@ -5,7 +5,7 @@ import { ROOT } from '../step.mjs';
 
 export const DIST = join(ROOT, 'dist');
 export const COMMONJS = join(DIST, 'cjs');
-/** The folder of shared chunks. `src/operations/installed-codec.ts` relies on its depth. */
+/** The folder of shared chunks. `src/schemas/installed-codec.ts` relies on its depth. */
 export const CHUNKS = 'src/chunks';
 export const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 
@@ -20,7 +20,7 @@ export const PROGRAM = moduleName(manifest.bin.pulsework);
 /**
  * The CLI's main function. It is a separate file, so that tests can call the packaged CLI without starting a process.
  */
-export const COMMAND = 'src/cli/main';
+export const COMMAND = 'src/tools/cli/main';
 
 /** @param {string} specifier */
 export function isPackage(specifier) {

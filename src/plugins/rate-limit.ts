@@ -2,7 +2,7 @@
 import { PulseworkError } from '../core/base/errors.js';
 import { assertValidOptions, numberRangePredicate, option, type OptionTable } from '../core/base/option-table.js';
 import { OptionChecker } from '../core/base/options.js';
-import type { TokenRate } from '../core/base/token-bucket.js';
+import type { TokenRate } from '../core/base/async/token-bucket.js';
 import type { Delivery } from '../core/handler/delivery.js';
 import { waitToStart } from '../core/handler/start-wait.js';
 import type { Outcome } from '../core/outcome/outcome.js';

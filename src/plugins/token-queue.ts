@@ -1,7 +1,7 @@
 // Queues the runs of `rateLimit` until a token is available. A run may reserve its token before it takes it.
 import { PulseworkError, toError } from '../core/base/errors.js';
-import { Alarm } from '../core/base/timers.js';
-import { TokenBucket, type TokenRate } from '../core/base/token-bucket.js';
+import { Alarm } from '../core/base/async/timers.js';
+import { TokenBucket, type TokenRate } from '../core/base/async/token-bucket.js';
 import type { Clock, Timer } from '../ports/clock.js';
 
 /** A run that waits for a slow database must not hold up the other runs for longer. */

@@ -10,7 +10,7 @@
 //
 // A suspect runs in isolation, and is cleared once a run finishes with any outcome. A clean shutdown closes the store
 // and leaves no open records. A batch handler may first rerun its suspects together, which it records as attempt 2.
-import type { AttemptEnd, AttemptStart } from '../core/records/attempt-records.js';
+import type { AttemptEnd, AttemptStart } from '../core/formats/attempt-records.js';
 
 /** The recorded history of a message's earlier runs. @advanced */
 export interface AttemptRecord {

@@ -2,7 +2,7 @@
 //
 // Keys and records are shared with an IdempotencyStore in the same database. There are no leases. The transaction locks
 // the key, and a rollback or a crash releases it.
-import type { RecordedOutcome } from '../core/records/recorded-outcome.js';
+import type { RecordedOutcome } from '../core/formats/recorded-outcome.js';
 import type { OutcomeRewrite, RecordMatch } from './idempotency-store.js';
 
 /** @advanced */

@@ -7,7 +7,7 @@
 //
 // Expiry uses durations, so process clocks need not agree. `nowMs` is for stores without a clock. A store shared by
 // several processes uses its own clock.
-import type { RecordedOutcome } from '../core/records/recorded-outcome.js';
+import type { RecordedOutcome } from '../core/formats/recorded-outcome.js';
 
 /** @advanced */
 export type ClaimAnswer =

@@ -1,6 +1,6 @@
 // Keeps one stall per named operation, however many calls or messages wait for it, and across its retries. An owner with
 // a single operation, which sees every failure and success, needs only an `OperationStallTracker`.
-import { Alarm } from '../core/base/timers.js';
+import { Alarm } from '../core/base/async/timers.js';
 import type { Clock } from './clock.js';
 import type { RuntimeStall, StallReporter } from './operation-stall-tracker.js';
 

@@ -1,5 +1,5 @@
 // Lets the test kit skip unread status reports, so that idle virtual days are cheap.
-import type { Timers } from '../core/base/timers.js';
+import type { Timers } from '../core/base/async/timers.js';
 
 /** Empty outside tests. */
 const sampleTimersByClock: WeakMap<Timers, Timers> = new WeakMap();

@@ -1,6 +1,6 @@
 // What a built-in store can do beyond the interfaces that users implement.
-import type { Timers } from '../core/base/timers.js';
-import type { WakeUpChannel } from './wake-up-channel.js';
+import type { Timers } from '../core/base/async/timers.js';
+import type { WakeUpChannel } from './workflow/wake-up-channel.js';
 
 export interface StoreTraits {
   /** `get` accepts `ReadHints`, and a `read` with limits is cheaper than a `get` of the whole record. */

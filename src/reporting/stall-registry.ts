@@ -1,6 +1,6 @@
 // Tracks the conditions that stop progress. A condition is listed once it has outlasted a grace period. One outage
 // stalls many topics at once, so the log has one line when a cause starts, one when it ends, and a periodic summary.
-import { PollingLoop } from '../core/base/timers.js';
+import { PollingLoop } from '../core/base/async/timers.js';
 import { redactorFor } from '../core/outcome/failure-report.js';
 import { attachAffectedWorkflows } from '../ports/affected-workflows.js';
 import type { Clock, Timer } from '../ports/clock.js';

@@ -5,7 +5,7 @@ import {
   type AvroField,
   type AvroRecord,
   type AvroType,
-} from '../core/message/avro-schema.js';
+} from '../core/message/schemas/avro-schema.js';
 import { emitWarningOnce } from '../system/process-warning.js';
 import { isNamedUnion, locateTypes } from './named-unions.js';
 import { fromAvro } from './record-values.js';

@@ -1,8 +1,8 @@
 // Decodes each message by the schema that it was written with, like Java's AUTO_CONSUME.
 import { PulseworkError } from '../core/base/errors.js';
 import { bytesCodec, type Codec, type SchemaBinding } from '../core/message/codec.js';
-import { splitKeyValueSchema } from '../core/message/key-value-schema.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import { splitKeyValueSchema } from '../core/message/schemas/key-value-schema.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { jsonFormat } from './json-schema-codec.js';
 import { createKeyValueCodec } from './key-value-codec.js';
 import { losslessJsonCodec } from './lossless-json-codec.js';

@@ -1,8 +1,8 @@
 // Reads and writes Avro's binary encoding with avsc. Avro data contains no names, so avsc receives the schema with generated
 // ones: it rejects some names and defaults that Java and Python register, and it compiles names into code.
 import avsc from 'avsc';
-import { AVRO_OFFSET_PROPERTY, type SchemaInfo } from '../core/message/schema-info.js';
-import type { AvroType } from '../core/message/avro-schema.js';
+import { AVRO_OFFSET_PROPERTY, type SchemaInfo } from '../core/message/schemas/schema-info.js';
+import type { AvroType } from '../core/message/schemas/avro-schema.js';
 import { checkWellFormed } from '../core/message/codec.js';
 import { convertValue, toAvro, type ValueBuilder } from './record-values.js';
 import { asBuffer, checkFitsFloat } from './scalar-values.js';

@@ -2,8 +2,8 @@
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import { checkKnownOptionValues, option, type OptionTable } from '../core/base/option-table.js';
 import { OptionChecker } from '../core/base/options.js';
-import type { AvroField } from '../core/message/avro-schema.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import type { AvroField } from '../core/message/schemas/avro-schema.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { hasAmbiguousRecords, warnOfAmbiguousUnions } from './ambiguous-unions.js';
 import { AvroBinarySerializer } from './avro-binary.js';
 import { editAvro } from './avro-edit.js';

@@ -1,6 +1,6 @@
 // Applies an edit to Avro data. Decoded values do not tell a union's branch, so unchanged parts are copied as stored.
 import { toError } from '../core/base/errors.js';
-import { unionBranchesOf, type AvroType } from '../core/message/avro-schema.js';
+import { unionBranchesOf, type AvroType } from '../core/message/schemas/avro-schema.js';
 import {
   generatedMemberName,
   type AvroBinarySerializer,

@@ -1,6 +1,6 @@
 // Checks a value and writes it as Avro in one pass, with a function for each type. A part that needs a decision, such as
 // one of several similar records or a validator's default, goes through `AvroBinarySerializer`, which gives the same bytes.
-import type { AvroField, AvroRecord, AvroType } from '../core/message/avro-schema.js';
+import type { AvroField, AvroRecord, AvroType } from '../core/message/schemas/avro-schema.js';
 import { checkWellFormed } from '../core/message/codec.js';
 import { AvroBinarySerializer, payloadPrefixBytesOf } from './avro-binary.js';
 import { AvroOutput } from './avro-output.js';

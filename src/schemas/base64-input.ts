@@ -1,7 +1,7 @@
 // Accepts bytes in the `{ base64 }` form that the commands print.
-import { unionBranchesOf, type AvroType } from '../core/message/avro-schema.js';
-import { splitKeyValueSchema } from '../core/message/key-value-schema.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import { unionBranchesOf, type AvroType } from '../core/message/schemas/avro-schema.js';
+import { splitKeyValueSchema } from '../core/message/schemas/key-value-schema.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { unwrapBase64Object, withFieldNameInErrors } from './edits.js';
 import { JSON_WRITER } from './json-values.js';
 import { parseRegisteredSchema } from './record-schema.js';

@@ -1,5 +1,5 @@
 // Applies an edit to JSON. Unchanged parts are copied as stored, with all their digits and whatever the definition says.
-import type { AvroRecord, AvroType } from '../core/message/avro-schema.js';
+import type { AvroRecord, AvroType } from '../core/message/schemas/avro-schema.js';
 import { textCodec } from '../core/message/codec.js';
 import { UnknownFieldError, withFieldNameInErrors, isUnchanged, findOriginalItemIndexes } from './edits.js';
 import {

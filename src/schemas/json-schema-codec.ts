@@ -1,7 +1,7 @@
 // The codec for Pulsar's JSON schema: plain JSON, described by an Avro definition.
 import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
-import type { AvroType } from '../core/message/avro-schema.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import type { AvroType } from '../core/message/schemas/avro-schema.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { editJson } from './json-edit.js';
 import {
   JSON_READER,

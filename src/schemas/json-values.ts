@@ -1,5 +1,5 @@
 // Converts between JavaScript values and the JSON that Jackson and Kafka Connect write for an Avro type.
-import { unionBranchesOf, type AvroType } from '../core/message/avro-schema.js';
+import { unionBranchesOf, type AvroType } from '../core/message/schemas/avro-schema.js';
 import { RawJsonNumber, fitsDouble, unwrapRawJsonNumbers } from './lossless-json-codec.js';
 import {
   parseAvroDefault,

@@ -7,9 +7,9 @@ import {
   splitKeyValueSchema,
   keyValueSchema,
   decodeKeyValuePair,
-} from '../core/message/key-value-schema.js';
+} from '../core/message/schemas/key-value-schema.js';
 import type { MessageKey } from '../core/message/message.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { UnknownFieldError, withFieldNameInErrors, isUnchanged } from './edits.js';
 import { isLiteralOrInstance } from './record-values.js';
 import { memoizePerSchema, requireWriterSchemaType, unionSettingsOf, type SchemaCodec } from './schema-codec.js';

@@ -1,5 +1,5 @@
 // In an Avro union of records, the name of a record may be all that tells it from another. `$type` holds that name.
-import { unionBranchesOf, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
+import { unionBranchesOf, type AvroRecord, type AvroType } from '../core/message/schemas/avro-schema.js';
 import { markRefusedValue } from '../core/base/refused-value.js';
 
 /** Every type of a definition, with the record field that first uses it. */

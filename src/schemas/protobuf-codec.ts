@@ -11,7 +11,7 @@ import {
 } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { ConfigurationError } from '../core/base/errors.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { checkCollections, decodeProtobuf, encodeProtobuf } from './protobuf-binary.js';
 import { addJsonNames, editMessage, messageToJson, parseMessage } from './protobuf-json.js';
 import { buildProtobufSchemaInfo } from './protobuf-schema.js';

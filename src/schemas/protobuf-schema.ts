@@ -2,7 +2,7 @@
 // classes. The broker compares these records to check compatibility.
 import { ScalarType, type DescEnum, type DescField, type DescFile, type DescMessage } from '@bufbuild/protobuf';
 import { FieldDescriptorProto_Label as Label, FieldDescriptorProto_Type as FieldType } from '@bufbuild/protobuf/wkt';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 
 interface AvroFieldSchema {
   readonly type: unknown;

@@ -1,7 +1,7 @@
 // Builds the schema of an Avro or JSON codec from a definition or a validator.
 import { ConfigurationError, toError } from '../core/base/errors.js';
-import { parseAvro, type AvroType } from '../core/message/avro-schema.js';
-import type { SchemaInfo } from '../core/message/schema-info.js';
+import { parseAvro, type AvroType } from '../core/message/schemas/avro-schema.js';
+import type { SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { deriveAvro } from './derive-avro.js';
 import { parseLossless, stringifyLossless } from './lossless-json-codec.js';
 

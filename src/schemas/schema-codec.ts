@@ -1,6 +1,6 @@
 // The parts that all codecs with a Pulsar schema share.
 import type { Codec, EncodedPayload, SchemaBinding, SchemaDecoder } from '../core/message/codec.js';
-import { schemaIdentity, type SchemaInfo } from '../core/message/schema-info.js';
+import { schemaIdentity, type SchemaInfo } from '../core/message/schemas/schema-info.js';
 import { unwrapBase64Object } from './edits.js';
 import { unwrapRawJsonNumbers } from './lossless-json-codec.js';
 import type { RecordSchema } from './record-schema.js';

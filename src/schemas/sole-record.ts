@@ -1,5 +1,10 @@
 // Finds the branch of a union of records from the keys of a value. Trying each record costs an error for each mismatch.
-import { unionBranchesOf, type AvroField, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
+import {
+  unionBranchesOf,
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+} from '../core/message/schemas/avro-schema.js';
 import { isLiteralOrInstance, type Fields } from './record-values.js';
 
 interface RecordKeys {

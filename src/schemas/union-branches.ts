@@ -1,5 +1,10 @@
 // Ranks the branches of a union by how much each would change a value.
-import { unionBranchesOf, type AvroField, type AvroRecord, type AvroType } from '../core/message/avro-schema.js';
+import {
+  unionBranchesOf,
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+} from '../core/message/schemas/avro-schema.js';
 import { HugeJsonInteger, RawJsonNumber, identifiesDouble } from './lossless-json-codec.js';
 import { isRecordName } from './named-unions.js';
 

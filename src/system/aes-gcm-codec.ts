@@ -3,7 +3,7 @@
 import { createCipheriv, createDecipheriv, createSecretKey, randomBytes, type KeyObject } from 'node:crypto';
 import { checkOptions, option, type OptionTable } from '../core/base/option-table.js';
 import { OptionChecker } from '../core/base/options.js';
-import type { WorkflowCodec } from '../core/records/workflow-codec.js';
+import type { WorkflowCodec } from '../core/formats/workflow-codec.js';
 
 export interface AesGcmCodecOptions {
   /** Keys of 32 bytes, as bytes or base64, by key id. Data names its key, so keep a key while its data exists. */

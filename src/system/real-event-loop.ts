@@ -1,6 +1,6 @@
 // Waits on the real event loop, even if a test runner installed fake timers before this module was loaded.
 import { scheduler } from 'node:timers/promises';
-import type { Timers } from '../core/base/timers.js';
+import type { Timers } from '../core/base/async/timers.js';
 
 /** node:test replaces methods on the scheduler object, but not on its prototype. */
 const originalScheduler = Object.getPrototypeOf(scheduler) as typeof scheduler;

@@ -1,8 +1,8 @@
 // Workflow metrics. They are recorded directly, because the cost is negligible next to the store write.
 import type { Attributes, Meter } from '@opentelemetry/api';
-import { WAIT_REASONS } from '../ports/workflow-counts.js';
-import type { WorkflowCount, WorkflowProgress } from '../ports/workflow-progress.js';
-import type { SkippedTicks } from '../ports/workflow-telemetry.js';
+import { WAIT_REASONS } from '../ports/workflow/workflow-counts.js';
+import type { WorkflowCount, WorkflowProgress } from '../ports/workflow/workflow-progress.js';
+import type { SkippedTicks } from '../ports/workflow/workflow-telemetry.js';
 import { CardinalityLimiter } from './metric-series.js';
 import { CARDINALITY_OVERFLOW_VALUE } from './semconv.js';
 import { createWorkflowInstruments, type WorkflowInstruments } from './workflow-instruments.js';

@@ -1,6 +1,6 @@
 // Gives services access to the workflow API, which is started after them.
 import type { Clock } from '../ports/clock.js';
-import { LateReference } from '../runtime/base/late-reference.js';
+import { LateReference } from '../handlers/base/late-reference.js';
 import type { Workflows } from './workflows.js';
 
 /**

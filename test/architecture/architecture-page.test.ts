@@ -45,7 +45,8 @@ it.each([
 
 it('the files in the table of handler features exist', () => {
   const paths = codeSpans(sectionOf(PAGE, 'Where the handler features are')).filter((code) => code.endsWith('.ts'));
-  const exists = (path: string): boolean => existsSync(join(ROOT, path.startsWith('src/') ? '.' : 'src/runtime', path));
+  const exists = (path: string): boolean =>
+    existsSync(join(ROOT, path.startsWith('src/') ? '.' : 'src/handlers', path));
 
   expect(paths).not.toEqual([]);
   expect(paths.filter((path) => !exists(path))).toEqual([]);

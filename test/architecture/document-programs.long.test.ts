@@ -18,7 +18,7 @@ beforeAll(() => {
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const options = { typeRoots: [join(ROOT, 'node_modules', '@types')] };
   // Pulsework is compiled from source here, so its ambient declarations are needed too.
-  const include = ['README', 'docs', join(ROOT, 'src/transports/wire/protocol/snappyjs.d.ts')];
+  const include = ['README', 'docs', join(ROOT, 'src/pulsar/client/protocol/snappyjs.d.ts')];
   const tsconfig = { extends: join(ROOT, 'tsconfig.json'), include, compilerOptions: options };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
   for (const { name, text } of programs) {

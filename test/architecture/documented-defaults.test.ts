@@ -1,22 +1,22 @@
 // The defaults in the reference tables must equal the defaults in the code.
 import { embedded } from 'pulsework/embedded';
 import { expect, it } from 'vitest';
-import { DEFAULT_BROKER_OPTIONS } from '../../src/broker/base/broker-options.js';
-import { DEFAULT_COORDINATOR_OPTIONS } from '../../src/broker/transactions/coordinator-options.js';
+import { DEFAULT_BROKER_OPTIONS } from '../../src/pulsar/broker/base/broker-options.js';
+import { DEFAULT_COORDINATOR_OPTIONS } from '../../src/pulsar/broker/transactions/coordinator-options.js';
 import { defaultsOf } from '../../src/core/base/option-table.js';
 import { DEFAULT_BACKOFF } from '../../src/core/outcome/backoff.js';
 import { BATCH_OPTIONS } from '../../src/core/handler/batch-handler.js';
 import { DELIVERY_PAUSE_OPTIONS } from '../../src/core/handler/delivery-pause.js';
 import { DEFAULT_TRANSACTIONAL_OPTIONS } from '../../src/core/handler/transactional-options.js';
 import { deadLetterTopicName, defineHandler, retryTopicName, success, type HandlerOptions } from '../../src/index.js';
-import { NEGATIVE_ACK_TRACKER_DEFAULTS } from '../../src/messaging/redelivery/negative-ack-options.js';
-import { HANDLER_OPTIONS } from '../../src/runtime/plan/handler-options.js';
-import { planHandler, type HandlerPlan } from '../../src/runtime/plan/handler-plan.js';
-import { RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/runtime/plan/runtime-options.js';
-import { DEFAULT_PULSAR_OPTIONS } from '../../src/transports/pulsar/pulsar-options.js';
-import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/transports/wire/producer/publisher-options.js';
-import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/transports/wire/standalone/wire-consumer-options.js';
-import { DEFAULT_WIRE_OPTIONS } from '../../src/transports/wire/network/wire-options.js';
+import { NEGATIVE_ACK_TRACKER_DEFAULTS } from '../../src/pulsar/shared/redelivery/negative-ack-options.js';
+import { HANDLER_OPTIONS } from '../../src/handlers/plan/handler-options.js';
+import { planHandler, type HandlerPlan } from '../../src/handlers/plan/handler-plan.js';
+import { RUNTIME_OPTIONS, resolveRuntimeOptions } from '../../src/handlers/plan/runtime-options.js';
+import { DEFAULT_PULSAR_OPTIONS } from '../../src/pulsar/official/pulsar-options.js';
+import { DEFAULT_BATCHING, DEFAULT_WIRE_PUBLISHER } from '../../src/pulsar/client/producer/publisher-options.js';
+import { DEFAULT_WIRE_SUBSCRIPTION } from '../../src/pulsar/client/standalone/wire-consumer-options.js';
+import { DEFAULT_WIRE_OPTIONS } from '../../src/pulsar/client/network/wire-options.js';
 import { DEFAULT_WORKFLOWS_OPTIONS } from '../../src/workflow/base/workflows-options.js';
 import { codeSpans, sectionOf, tableRows } from './markdown.js';
 import { textOf } from './source-files.js';
@@ -94,12 +94,12 @@ it.each<[string, string, object]>([
 });
 
 it.each<[string, object]>([
-  ['src/transports/pulsar/pulsar-options.ts', DEFAULT_PULSAR_OPTIONS],
-  ['src/broker/base/broker-options.ts', DEFAULT_BROKER_OPTIONS],
-  ['src/broker/transactions/coordinator-options.ts', DEFAULT_COORDINATOR_OPTIONS],
-  ['src/transports/wire/producer/publisher-options.ts', { ...DEFAULT_WIRE_PUBLISHER, ...DEFAULT_BATCHING }],
-  ['src/transports/wire/standalone/wire-consumer-options.ts', DEFAULT_WIRE_SUBSCRIPTION],
-  ['src/messaging/redelivery/negative-ack-options.ts', NEGATIVE_ACK_TRACKER_DEFAULTS],
+  ['src/pulsar/official/pulsar-options.ts', DEFAULT_PULSAR_OPTIONS],
+  ['src/pulsar/broker/base/broker-options.ts', DEFAULT_BROKER_OPTIONS],
+  ['src/pulsar/broker/transactions/coordinator-options.ts', DEFAULT_COORDINATOR_OPTIONS],
+  ['src/pulsar/client/producer/publisher-options.ts', { ...DEFAULT_WIRE_PUBLISHER, ...DEFAULT_BATCHING }],
+  ['src/pulsar/client/standalone/wire-consumer-options.ts', DEFAULT_WIRE_SUBSCRIPTION],
+  ['src/pulsar/shared/redelivery/negative-ack-options.ts', NEGATIVE_ACK_TRACKER_DEFAULTS],
 ])('the docstrings in %s state the actual defaults', (path, defaults) => {
   const tags = textOf(path).matchAll(/@default ([^\n*]*)\s*\*\/\s*readonly (\w+)\?/g);
   const stated = [...tags].map(([, text = '', name = '']) => [name, parseDefaultTag(text)]);

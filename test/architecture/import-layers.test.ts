@@ -6,7 +6,7 @@ type ImportGraph = ReadonlyMap<string, readonly string[]>;
 
 /** A sub-folder may import only those listed after it. Files directly in the folder are above all sub-folders. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
-  'src/runtime': [
+  'src/handlers': [
     'status',
     'explain',
     'batch',
@@ -24,12 +24,12 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'base',
   ],
   'src/core': ['records', 'handler', 'outcome', 'client', 'message', 'base'],
-  'src/operations/rehearse': ['topics', 'workflows', 'identities', 'projection', 'base'],
+  'src/tools/operations/rehearse': ['topics', 'workflows', 'identities', 'projection', 'base'],
   'src/stores/postgres': ['workflows', 'attempts', 'outbox', 'idempotency', 'database'],
   'src/stores/sqlite': ['application', 'broker', 'database'],
-  'src/broker': ['clients', 'topics', 'transactions', 'dispatch', 'log', 'base'],
-  'src/transports/wire/consumer': ['dispatch', 'entries', 'acks'],
-  'src/transports/wire': [
+  'src/pulsar/broker': ['clients', 'topics', 'transactions', 'dispatch', 'log', 'base'],
+  'src/pulsar/client/consumer': ['dispatch', 'entries', 'acks'],
+  'src/pulsar/client': [
     'standalone',
     'consumer',
     'producer',

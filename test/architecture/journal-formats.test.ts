@@ -2,7 +2,7 @@
 import ts from 'typescript-6';
 import { expect, it } from 'vitest';
 import { groupBy } from '../../src/core/base/group-by.js';
-import { FORMAT_BY_FEATURE } from '../../src/core/records/journal-features.js';
+import { FORMAT_BY_FEATURE } from '../../src/core/formats/journal-features.js';
 import { filesUnder, isTypeScript, parse, syntaxOf, textOf } from './source-files.js';
 
 const JOURNAL_CODE = /\/(workflow-journal|decoded-entry|journal-format|journal-features)\.js'/;
@@ -43,14 +43,14 @@ it('no code outside the table has a journal format number', () => {
     .filter((path) => /format/i.test(textOf(path)))
     .flatMap((path) => bareFormatsIn(syntaxOf(path)).map((code) => `${path}: ${code}`));
 
-  expect(journalSources).toContain('src/core/records/workflow-journal.ts');
+  expect(journalSources).toContain('src/core/formats/workflow-journal.ts');
   expect(bare).toEqual([]);
 });
 
 it('features create their markers by name', () => {
   expect(journalSources.filter((path) => textOf(path).includes('createFormatVersionEntry')).toSorted()).toEqual([
-    'src/core/records/workflow-journal.ts',
-    'src/workflow/replay/journal-format.ts',
+    'src/core/formats/workflow-journal.ts',
+    'src/workflow/execution/journal-format.ts',
   ]);
 });
 

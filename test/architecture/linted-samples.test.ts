@@ -1,7 +1,7 @@
 // The lint rules agree with the manual, the examples and the new project.
 import { beforeAll, expect, it } from 'vitest';
-import { NPM } from '../../src/cli/package-managers.js';
-import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { NPM } from '../../src/tools/cli/package-managers.js';
+import { DEFAULT_TEMPLATE } from '../../src/tools/cli/templates/default.js';
 import { announcedProblems, lintWithOxlint, type Problem } from '../support/oxlint.js';
 import { codeSpans, documentSamples, sectionOf, tableRows } from './markdown.js';
 import { filesUnder, isTypeScript, textOf } from './source-files.js';

@@ -19,7 +19,7 @@ const PHRASES_BY_OWNER: Readonly<Record<string, readonly string[]>> = {
     ', per event type',
   ],
   'src/core/base/broker-texts.ts': ['allowed delivery delay', 'existing exclusive producer'],
-  'src/runtime/base/lifecycle-logs.ts': ['runtime started', 'handler started', 'runtime draining'],
+  'src/handlers/base/lifecycle-logs.ts': ['runtime started', 'handler started', 'runtime draining'],
   'src/workflow/define/workflow-errors.ts': [
     'the workflow code threw',
     'the recorded workflow input',

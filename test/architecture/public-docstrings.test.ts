@@ -66,7 +66,7 @@ it('no docstring that is reachable from an entry point cites an internal specifi
   const docstrings = reachableDocstrings();
 
   // No entry point exports this class; `EmbeddedBroker.subscribe` returns it.
-  expect(docstrings.map(([path]) => path)).toContain('src/broker/clients/consumer-handle.ts');
+  expect(docstrings.map(([path]) => path)).toContain('src/pulsar/broker/clients/consumer-handle.ts');
   expect(docstrings.filter(([, text]) => RULE_NUMBER.test(text))).toEqual([]);
 });
 

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { conformanceCases } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { ALERT_RULES } from '../../src/cli/templates/alert-rules.js';
+import { ALERT_RULES } from '../../src/tools/cli/templates/alert-rules.js';
 import { UNSUPPORTED } from '../conformance/official-client-skips.js';
 import { INCIDENTS } from '../stories/support/runbook-commands.js';
 import { OUTAGES } from '../telemetry/alert-outages.js';

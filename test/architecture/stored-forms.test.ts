@@ -1,15 +1,19 @@
-// Only `src/workflow/records` knows how the engine disguises its own data as workflows and signals.
+// Only `src/workflow/storage` knows how the engine disguises its own data as workflows and signals.
 import ts from 'typescript-6';
 import { expect, it } from 'vitest';
-import { RECORD_KINDS } from '../../src/workflow/records/record-kinds.js';
+import { RECORD_KINDS } from '../../src/workflow/storage/internal/record-kinds.js';
 import { filesUnder, importsOf, isTypeScript, parse, repositoryFiles, syntaxOf } from './source-files.js';
 
-const LAYER = 'src/workflow/records';
+const LAYER = 'src/workflow/storage';
 
 /** The conformance suites call stores directly, because they test them. */
-const outside = filesUnder('src/workflow', 'src/operations', 'src/testing', 'src/cli', 'src/dashboard').filter(
-  (path) => isTypeScript(path) && !path.startsWith(`${LAYER}/`) && !path.startsWith('src/testing/conformance/'),
-);
+const outside = filesUnder(
+  'src/workflow',
+  'src/tools/operations',
+  'src/testing',
+  'src/tools/cli',
+  'src/tools/dashboard',
+).filter((path) => isTypeScript(path) && !path.startsWith(`${LAYER}/`) && !path.startsWith('src/testing/conformance/'));
 
 /** The files that offer the store itself, or its raw calls. */
 const PRIVATE_FILES = ['encoded-store', 'stored-records'].map((name) => `${LAYER}/${name}.ts`);

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import Database from 'libsql';
 import { expect, onTestFinished } from 'vitest';
 import { Runtime, consoleLogger, defineHandler, success } from '../../src/index.js';
-import type { PulseworkConfig } from '../../src/operations/config.js';
+import type { PulseworkConfig } from '../../src/tools/operations/config.js';
 import { sqliteOutbox } from '../../src/sqlite.js';
 import { wire } from '../../src/wire.js';
 import { closedAfterTest } from '../support/closed-after-test.js';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { findLinkedPackages } from '../../src/cli/linked-packages.js';
+import { findLinkedPackages } from '../../src/tools/cli/dev/linked-packages.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { bundledProgram } from '../support/process/bundled-program.js';
 import { forkableProgram } from '../support/process/forkable-program.js';
@@ -25,7 +25,7 @@ const manifest = (...names: string[]): string =>
   JSON.stringify({ type: 'module', dependencies: Object.fromEntries(names.map((name) => [name, '*'])) });
 
 async function startDev(cwd: string, ...args: string[]) {
-  const command = [...(await forkableProgram('src/cli/bin.ts')), 'dev', '--memory', '--port', '0', ...args];
+  const command = [...(await forkableProgram('src/tools/cli/bin.ts')), 'dev', '--memory', '--port', '0', ...args];
   const child = spawn(process.execPath, command, { cwd, env: {}, detached: true });
   // The pipes close only when the programs have ended too.
   const closed = once(child, 'close');
@@ -122,7 +122,7 @@ it('a config sees PULSEWORK_DEV only in commands that work on the development br
     'pulsework.config.mjs': 'console.log(process.env.PULSEWORK_DEV); process.exit();',
     '.pulsework/broker/data': '',
   });
-  const program = await bundledProgram('src/cli/bin.ts');
+  const program = await bundledProgram('src/tools/cli/bin.ts');
   const seen = async (env: Record<string, string>, ...args: string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, [...program, 'run', ...args], { cwd, env })).stdout.trim();
 

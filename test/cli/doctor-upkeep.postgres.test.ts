@@ -2,7 +2,7 @@
 import type pg from 'pg';
 import { postgresOutbox } from 'pulsework/postgres';
 import { expect, onTestFinished } from 'vitest';
-import { databaseFindings } from '../../src/operations/doctor/database-findings.js';
+import { databaseFindings } from '../../src/tools/operations/doctor/database-findings.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { PostgresServer } from '../support/servers/postgres/postgres-server.js';
 import type { PostgresPlace } from '../support/servers/postgres/postgres-test.js';

@@ -5,7 +5,7 @@ import { avroCodec } from 'pulsework/avro';
 import { defineWorkflow, memoryWorkflowStore, signalOn, type WorkflowTrigger } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import type { Finding } from '../../src/operations/doctor/finding.js';
+import type { Finding } from '../../src/tools/operations/doctor/finding.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
 import type { Json } from '../support/servers/real-pulsar/pulsar-admin.js';

@@ -20,7 +20,7 @@ it('.env supplies only the variables that are not set', LONG, async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'pulsework-env-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   writeFileSync(join(cwd, '.env'), `PULSAR_URL="${serviceUrl}"\nPULSEWORK_NAMESPACE=public/file\n`);
-  const args = [...(await bundledProgram('src/cli/bin.ts')), 'publish', 'orders', '-d', '1'];
+  const args = [...(await bundledProgram('src/tools/cli/bin.ts')), 'publish', 'orders', '-d', '1'];
 
   const { stdout } = await promisify(execFile)(process.execPath, args, {
     cwd,
@@ -68,7 +68,7 @@ it.each([
   const bank = `const inject = (target: object) => void target.constructor.name; export class Bank { ${member} }`;
   writeFileSync(join(root, 'services/bank.ts'), bank);
   writeFileSync(join(cwd, 'pulsework.config.ts'), "import '../services/bank.js'; throw new Error('bank is loaded');");
-  const args = [...(await bundledProgram('src/cli/bin.ts')), 'explain'];
+  const args = [...(await bundledProgram('src/tools/cli/bin.ts')), 'explain'];
   const errorWith = (include: readonly string[]): Promise<unknown> => {
     const compilerOptions = { experimentalDecorators: true };
     writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, include }));

@@ -4,7 +4,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript-6';
 import { expect, it } from 'vitest';
-import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { DEFAULT_TEMPLATE } from '../../src/tools/cli/templates/default.js';
 import { documentSamples } from '../architecture/markdown.js';
 import { PACKAGE_UNDER_TEST } from '../support/package/packed-package.js';
 import { UserProject } from '../support/package/user-project.js';

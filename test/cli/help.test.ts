@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { textOf } from '../architecture/source-files.js';
-import { loadCommands } from '../../src/cli/command-loaders.js';
+import { loadCommands } from '../../src/tools/cli/command-loaders.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 
 /** Every command that the help lists, by its words after `pulsework`. */

@@ -5,7 +5,7 @@ import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { wire, type WireTransport } from 'pulsework/wire';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { SchemaInfo } from '../../src/core/message/schema-info.js';
+import type { SchemaInfo } from '../../src/core/message/schemas/schema-info.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 

@@ -9,7 +9,7 @@ import {
   type PostgresStoreOptions,
 } from 'pulsework/postgres';
 import { expect } from 'vitest';
-import type { PulseworkConfig } from '../../src/operations/config.js';
+import type { PulseworkConfig } from '../../src/tools/operations/config.js';
 import { ADDITIVE_MIGRATIONS, MIGRATIONS, migrate } from '../../src/stores/postgres/database/postgres-migrations.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { test, type PostgresPlace } from '../support/servers/postgres/postgres-test.js';

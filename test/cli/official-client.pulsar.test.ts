@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
-import { EXIT } from '../../src/cli/exit-codes.js';
+import { EXIT } from '../../src/tools/cli/exit-codes.js';
 import { jwt } from '../support/fakes/token-server.js';
 import { TestAuthority } from '../support/fixtures/test-certificates.js';
 import { PACKAGE_UNDER_TEST } from '../support/package/packed-package.js';

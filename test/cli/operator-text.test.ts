@@ -1,7 +1,7 @@
 // Stack traces and JSON errors as an operator reads them.
 import { expect, it } from 'vitest';
-import { describeJsonSyntaxError } from '../../src/operations/json-input.js';
-import { moveUserFramesFirst } from '../../src/operations/stack-trace.js';
+import { describeJsonSyntaxError } from '../../src/tools/operations/json-input.js';
+import { moveUserFramesFirst } from '../../src/tools/operations/stack-trace.js';
 
 const OURS = '    at publish (/app/node_modules/pulsework/dist/publishers.js:1:1)';
 const NODE = '    at process.processTicksAndRejections (node:internal/process/task_queues:95:5)';

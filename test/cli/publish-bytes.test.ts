@@ -3,7 +3,7 @@ import { bytesCodec, defineHandler, success, textCodec, topic, type Codec } from
 import { avroCodec } from 'pulsework/avro';
 import { jsonSchemaCodec, keyValueCodec, stringCodec } from 'pulsework/schemas';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createJsonEncoder, encodeRejectingUnknownFields } from '../../src/operations/json-encoder.js';
+import { createJsonEncoder, encodeRejectingUnknownFields } from '../../src/tools/operations/json-encoder.js';
 import { decodeBase64Objects } from '../../src/schemas/base64-input.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { TSCONFIG } from '../../src/cli/templates/template.js';
+import { TSCONFIG } from '../../src/tools/cli/templates/template.js';
 import { textOf } from '../architecture/source-files.js';
 import { INSTALLED_PROGRAM, PACKAGE_UNDER_TEST } from '../support/package/packed-package.js';
 import { ROOT } from '../support/repository-root.js';

@@ -1,8 +1,8 @@
 // Every command that changes something is pasted twice, and run by two operators at once.
 import { describe, expect, it } from 'vitest';
-import { Cli } from '../../src/cli/cli.js';
-import { loadCommands } from '../../src/cli/command-loaders.js';
-import { createProgram } from '../../src/cli/main.js';
+import { Cli } from '../../src/tools/cli/cli.js';
+import { loadCommands } from '../../src/tools/cli/command-loaders.js';
+import { createProgram } from '../../src/tools/cli/main.js';
 import { commandLines } from '../compat/command-line.js';
 import { MESSAGE_CASES } from './repeated-commands/message-cases.js';
 import { openShop } from './repeated-commands/shop.js';

@@ -1,8 +1,8 @@
 // How `pulsework status` prints each figure and problem.
 import { expect, it } from 'vitest';
-import type { Output } from '../../src/cli/output.js';
-import { printStatus } from '../../src/cli/status-output.js';
-import { trendOf } from '../../src/operations/monitor/backlog-trend.js';
+import type { Output } from '../../src/tools/cli/output.js';
+import { printStatus } from '../../src/tools/cli/status-output.js';
+import { trendOf } from '../../src/tools/operations/monitor/backlog-trend.js';
 
 function printed(result: object): string[] {
   const lines: string[] = [];

@@ -5,7 +5,7 @@ import type { PulseworkConfig } from 'pulsework/operations';
 import { postgresEffects, postgresWorkflowStore } from 'pulsework/postgres';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { describeTarget } from '../../src/cli/target.js';
+import { describeTarget } from '../../src/tools/cli/target.js';
 import { runCli, type CliSetup } from '../support/fixtures/run-cli.js';
 import { startDevBroker, type DevBroker } from '../support/servers/dev-broker.js';
 import { define } from '../support/workflow/fleet-tools.js';

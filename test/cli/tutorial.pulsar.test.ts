@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, vi } from 'vitest';
-import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { DEFAULT_TEMPLATE } from '../../src/tools/cli/templates/default.js';
 import { textOf } from '../architecture/source-files.js';
 import { TIMEOUT_MS, env, run } from '../consumer/consumer-lab.js';
 import { callApi } from '../support/dashboard-api.js';

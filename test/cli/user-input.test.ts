@@ -9,7 +9,7 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { defineWorkflow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { readEnvFile } from '../../src/cli/env-file.js';
+import { readEnvFile } from '../../src/tools/cli/env-file.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 import { callApi } from '../support/dashboard-api.js';
 import { runCli, startCli, type CliSetup } from '../support/fixtures/run-cli.js';

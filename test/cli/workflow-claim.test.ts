@@ -10,7 +10,7 @@ import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { WorkflowClient, defineWorkflow, startOn } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { removeRecord } from '../../src/workflow/records/stored-records.js';
+import { removeRecord } from '../../src/workflow/storage/stored-records.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { problemLog } from '../support/problem-log.js';
 

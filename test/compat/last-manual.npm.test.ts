@@ -4,9 +4,9 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writ
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import * as cli from '../../src/cli/cli.js';
-import * as loaders from '../../src/cli/command-loaders.js';
-import * as main from '../../src/cli/main.js';
+import * as cli from '../../src/tools/cli/cli.js';
+import * as loaders from '../../src/tools/cli/command-loaders.js';
+import * as main from '../../src/tools/cli/main.js';
 import { codeSpans, samplesOf, sectionOf } from '../architecture/markdown.js';
 import { extractCommit, hasCommit, skipWithoutCommit } from '../support/git-history.js';
 import { TARBALL_OF_RUN } from '../support/package/packed-package.js';

@@ -2,7 +2,7 @@
 // store had already written.
 import type { AttemptStore } from 'pulsework';
 import { expect } from 'vitest';
-import { attemptKey } from '../../src/core/records/attempt-records.js';
+import { attemptKey } from '../../src/core/formats/attempt-records.js';
 
 /** What outlives processes, of which one lives at a time. */
 export interface AttemptMachine {

@@ -1,6 +1,6 @@
 // The conformance cases for the contract in ports/outbox-store.ts.
 import { expect } from 'vitest';
-import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
+import { encodeOutboxRecord } from '../../src/core/formats/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore } from '../../src/ports/outbox-store.js';
 
 export interface OutboxPlace {

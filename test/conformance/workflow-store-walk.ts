@@ -2,8 +2,8 @@
 // Epochs, write versions and inbox positions are left out, because each store chooses its own.
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect } from 'vitest';
-import type { JournalEntry } from '../../src/core/records/workflow-journal.js';
-import type * as Port from '../../src/ports/workflow-store.js';
+import type { JournalEntry } from '../../src/core/formats/workflow-journal.js';
+import type * as Port from '../../src/ports/workflow/workflow-store.js';
 import { seeded } from '../support/seeded.js';
 
 const NAMES = ['order', 'refund'];

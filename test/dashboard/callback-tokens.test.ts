@@ -2,7 +2,7 @@
 import { Workflows, defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { hideTokens } from '../../src/dashboard/http/hidden-tokens.js';
+import { hideTokens } from '../../src/tools/dashboard/http/hidden-tokens.js';
 import { createToken } from '../../src/workflow/events/callback-tokens.js';
 import { TOKEN, startWorker } from './server-kit.js';
 

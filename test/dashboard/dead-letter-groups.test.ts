@@ -1,7 +1,7 @@
 // The page of one group of dead letters.
 import { embedded } from 'pulsework/embedded';
 import { expect, it } from 'vitest';
-import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import type { LettersResponse } from '../../src/tools/dashboard/routes/dead-letters.js';
 import { DeadLetterWorld } from '../support/fixtures/dead-letter-world.js';
 import { LetterDashboard, storeLetter } from '../support/fixtures/letter-dashboard.js';
 

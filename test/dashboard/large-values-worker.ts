@@ -9,7 +9,7 @@ import { embedded } from 'pulsework/embedded';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { Workflows, defineWorkflow } from 'pulsework/workflow';
 import { z } from 'zod';
-import type { LettersResponse } from '../../src/dashboard/routes/dead-letters.js';
+import type { LettersResponse } from '../../src/tools/dashboard/routes/dead-letters.js';
 import { callApi } from '../support/dashboard-api.js';
 
 const listOf = (item: string): string => `[${`${item},`.repeat(4e6 / (item.length + 1))}"Bearer abc"]`;

@@ -2,9 +2,9 @@
 import { consoleLogger, defineHandler, hours, poison, retryAfter, success, topic } from 'pulsework';
 import type { PulseworkConfig } from 'pulsework/operations';
 import { expect } from 'vitest';
-import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
-import type { RedriveOrPurgeJob } from '../../src/operations/dead-letters/browsing/types.js';
-import type { FindResult } from '../../src/operations/messages/types.js';
+import type { ReplayJob } from '../../src/tools/dashboard/routes/replay.js';
+import type { RedriveOrPurgeJob } from '../../src/tools/operations/dead-letters/browsing/types.js';
+import type { FindResult } from '../../src/tools/operations/messages/types.js';
 import { callApi } from '../support/dashboard-api.js';
 import { startWithDashboard } from './charging-service.js';
 

@@ -18,11 +18,11 @@ import {
   type HandlerDefinition,
   type Outcome,
 } from '../../src/index.js';
-import { CachedRead } from '../../src/operations/monitor/cached-read.js';
-import { Monitor } from '../../src/operations/monitor/monitor.js';
-import { createStatsReader, type TopicStatsReader } from '../../src/operations/monitor/topic-stats.js';
-import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
-import { planStart } from '../../src/runtime/plan/start-checks.js';
+import { CachedRead } from '../../src/tools/operations/monitor/cached-read.js';
+import { Monitor } from '../../src/tools/operations/monitor/monitor.js';
+import { createStatsReader, type TopicStatsReader } from '../../src/tools/operations/monitor/topic-stats.js';
+import type { HandlerDetail, Overview } from '../../src/tools/operations/monitor/types.js';
+import { planStart } from '../../src/handlers/plan/start-checks.js';
 import { FakeClock } from '../../src/testing.js';
 import { wire } from '../../src/wire.js';
 import { callApi } from '../support/dashboard-api.js';

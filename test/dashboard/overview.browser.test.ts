@@ -3,7 +3,7 @@ import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { dashboard } from '../../src/dashboard.js';
-import { serveBroker } from '../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../src/pulsar/server/broker-server.js';
 import { embedded } from '../../src/embedded.js';
 import {
   Runtime,
@@ -17,7 +17,7 @@ import {
   type HandlerDefinition,
   type Outcome,
 } from '../../src/index.js';
-import { SyncOutbox } from '../../src/runtime/effects/outbox.js';
+import { SyncOutbox } from '../../src/handlers/effects/outbox.js';
 import { MemoryOutboxStore } from '../../src/stores/memory/memory-outbox-store.js';
 import { wire } from '../../src/wire.js';
 import { Workflows, defineWorkflow, memoryWorkflowStore, startOn } from '../../src/workflow.js';

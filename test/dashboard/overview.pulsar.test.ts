@@ -3,13 +3,13 @@ import { randomUUID } from 'node:crypto';
 import { expect, onTestFinished, vi } from 'vitest';
 import { dashboard } from '../../src/dashboard.js';
 import { Runtime, consoleLogger, defineHandler, fixedBackoff, poison, retry, success, topic } from '../../src/index.js';
-import type { HandlerDetail, Overview } from '../../src/operations/monitor/types.js';
+import type { HandlerDetail, Overview } from '../../src/tools/operations/monitor/types.js';
 import { wire } from '../../src/wire.js';
 import { screenshots, useBrowser } from '../support/browser.js';
 import { callApi, type DashboardAddress } from '../support/dashboard-api.js';
 import { startCli } from '../support/fixtures/run-cli.js';
 import { test, type SharedPulsar } from '../support/servers/real-pulsar/integration-test.js';
-import type { FindResult } from '../../src/operations/messages/types.js';
+import type { FindResult } from '../../src/tools/operations/messages/types.js';
 
 const browser = useBrowser();
 const WAIT = { timeout: 120_000, interval: 250 };

@@ -1,7 +1,7 @@
 // The confirmation of a counted replay, and the messages that a replay skips.
 import { wire } from 'pulsework/wire';
 import { expect, it } from 'vitest';
-import type { ReplayJob } from '../../src/dashboard/routes/replay.js';
+import type { ReplayJob } from '../../src/tools/dashboard/routes/replay.js';
 import { callApi } from '../support/dashboard-api.js';
 import { WAIT, chargingService, startWithDashboard } from './charging-service.js';
 import { startOrderService } from './order-service.js';

@@ -25,9 +25,9 @@ it('no other entry point, including the CLI, loads the dashboard code', async ()
         if (kind !== 'dynamic-import') loaded.add(path);
       }
     }
-    return [...loaded].some((path) => path.startsWith('src/dashboard/'));
+    return [...loaded].some((path) => path.startsWith('src/tools/dashboard/'));
   };
 
-  expect(entryPoints).toContain('src/cli/bin.ts');
+  expect(entryPoints).toContain('src/tools/cli/bin.ts');
   expect(entryPoints.filter(loadsDashboard)).toEqual(['src/dashboard.ts']);
 });

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { embedded } from 'pulsework/embedded';
-import { serveBroker } from '../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../src/pulsar/server/broker-server.js';
 import { closedAfterTest } from '../support/closed-after-test.js';
 
 export async function switchableBroker() {

@@ -2,7 +2,7 @@
 import { consoleLogger, fixedBackoff, poison } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, type TestContext } from 'vitest';
-import { hasIrreversibleWork } from '../../src/core/records/workflow-journal.js';
+import { hasIrreversibleWork } from '../../src/core/formats/workflow-journal.js';
 import { expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { showsStatus } from '../support/workflow/dashboard-shop.js';
 import { define } from '../support/workflow/fleet-tools.js';

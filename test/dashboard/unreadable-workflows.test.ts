@@ -3,7 +3,7 @@ import { aesGcmCodec } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { withPayloadCodec } from '../../src/workflow/records/encoded-store.js';
+import { withPayloadCodec } from '../../src/workflow/storage/encoded-store.js';
 import { callApi } from '../support/dashboard-api.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { openShop } from '../support/workflow/dashboard-shop.js';

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { dashboard } from '../../src/dashboard.js';
 import { defineHandler, poison, success } from '../../src/index.js';
-import type { Overview } from '../../src/operations/monitor/types.js';
+import type { Overview } from '../../src/tools/operations/monitor/types.js';
 import { screenshots, useBrowser } from '../support/browser.js';
 import { callApi } from '../support/dashboard-api.js';
 import { World, payloadOf } from '../support/fixtures/runtime-world.js';

@@ -1,8 +1,8 @@
 // The counts, waits and warnings that the dashboard shows for each type of workflow.
 import { poison } from 'pulsework';
 import { expect, it } from 'vitest';
-import type { Overview } from '../../src/operations/monitor/types.js';
-import type { StatusCount } from '../../src/operations/workflows/match-counts.js';
+import type { Overview } from '../../src/tools/operations/monitor/types.js';
+import type { StatusCount } from '../../src/tools/operations/workflows/match-counts.js';
 import { callApi } from '../support/dashboard-api.js';
 import { openShop, type Shop } from '../support/workflow/dashboard-shop.js';
 import { define } from '../support/workflow/fleet-tools.js';

@@ -3,13 +3,13 @@ import { days, poison, retryAfter } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { createRecordIfAbsent } from '../../src/workflow/records/stored-records.js';
+import { createRecordIfAbsent } from '../../src/workflow/storage/stored-records.js';
 import { EMPTY_SCHEDULE_STATE } from '../../src/workflow/schedules/schedule-state.js';
 import { MARKUP, expectAccessible, screenshots, useBrowser } from '../support/browser.js';
 import { confirmAction, openShop, retryFailedOrder, showsStatus } from '../support/workflow/dashboard-shop.js';
 import { storeWith } from '../support/workflow/store-with.js';
 import { longHistory, storedRecord } from '../support/workflow/stored-workflows.js';
-import { recordKeyOf } from '../../src/workflow/records/record-kinds.js';
+import { recordKeyOf } from '../../src/workflow/storage/internal/record-kinds.js';
 
 const browser = useBrowser();
 const RARELY = { everyMs: days(10_000) };

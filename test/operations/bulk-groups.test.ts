@@ -2,12 +2,12 @@
 import { poison, seconds } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import { sleep } from '../../src/core/base/waits.js';
-import { previewBulkAction } from '../../src/dashboard/routes/bulk-preview.js';
-import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
-import type { ReadLimits } from '../../src/ports/workflow-store.js';
+import { sleep } from '../../src/core/base/async/waits.js';
+import { previewBulkAction } from '../../src/tools/dashboard/routes/bulk-preview.js';
+import { performBulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
+import type { ReadLimits } from '../../src/ports/workflow/workflow-store.js';
 import { ids, running, startFleet } from '../stories/support/story.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { storeWith } from '../support/workflow/store-with.js';

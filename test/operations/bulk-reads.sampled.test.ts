@@ -2,11 +2,11 @@
 import { hours, poison, retryAfter, seconds } from 'pulsework';
 import { memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { performBulkAction, type BulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
-import { deleteWorkflows, selectForDeletion } from '../../src/operations/workflows/bulk-delete.js';
-import { forkOriginals, selectOriginals } from '../../src/operations/workflows/bulk-forks.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction, type BulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { deleteWorkflows, selectForDeletion } from '../../src/tools/operations/workflows/bulk-delete.js';
+import { forkOriginals, selectOriginals } from '../../src/tools/operations/workflows/bulk-forks.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { running, startFleet } from '../stories/support/story.js';
 import { IS_FULL } from '../support/sample.js';
 import { define } from '../support/workflow/fleet-tools.js';

@@ -1,9 +1,9 @@
 // A bulk retry selects only root workflows, and leaves out those that somebody has stopped.
 import { poison, seconds } from 'pulsework';
 import { describe, expect, it } from 'vitest';
-import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows, type SelectionFilter } from '../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows, type SelectionFilter } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { running, startFleet } from '../stories/support/story.js';
 import { define, withCleanup } from '../support/workflow/fleet-tools.js';
 

@@ -2,9 +2,9 @@
 import { minutes } from 'pulsework';
 import type { StepOptions } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { running, startFleet } from '../stories/support/story.js';
 import { Shop, workflow } from '../workflow/sagas/saga-kit.js';
 

@@ -1,10 +1,10 @@
 // A bulk retry or fork leaves out the runs in which it would repeat work that nobody has asked for.
 import { minutes, poison, seconds } from 'pulsework';
 import { describe, expect, it } from 'vitest';
-import { performBulkAction } from '../../src/operations/workflows/bulk-actions.js';
-import { selectOriginals } from '../../src/operations/workflows/bulk-forks.js';
-import { selectWorkflows, type SelectionFilter } from '../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../src/tools/operations/workflows/bulk-actions.js';
+import { selectOriginals } from '../../src/tools/operations/workflows/bulk-forks.js';
+import { selectWorkflows, type SelectionFilter } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { running, startFleet } from '../stories/support/story.js';
 import { define, withCleanup } from '../support/workflow/fleet-tools.js';
 

@@ -2,7 +2,7 @@
 import { seconds } from 'pulsework';
 import { dashboard } from 'pulsework/dashboard';
 import { expect, it } from 'vitest';
-import { performAction } from '../../src/operations/workflows/actions.js';
+import { performAction } from '../../src/tools/operations/workflows/actions.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { define } from '../support/workflow/fleet-tools.js';
 import { supervisedFleet } from '../support/workflow/supervised-fleet.js';

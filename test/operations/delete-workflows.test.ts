@@ -3,9 +3,9 @@ import { seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { MAX_SELECTED_WORKFLOWS } from '../../src/operations/workflows/bulk-selection.js';
-import { deleteWorkflows, selectForDeletion } from '../../src/operations/workflows/bulk-delete.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { MAX_SELECTED_WORKFLOWS } from '../../src/tools/operations/workflows/bulk-selection.js';
+import { deleteWorkflows, selectForDeletion } from '../../src/tools/operations/workflows/bulk-delete.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { running, startFleet } from '../stories/support/story.js';
 
 const child = defineWorkflow({ name: 'child', version: 1, input: z.null(), run: (flow) => flow.signal('end') });

@@ -1,8 +1,8 @@
 // The search for running workflows whose step keeps failing.
 import { hours, poison, retryAfter, seconds } from 'pulsework';
 import { expect, it } from 'vitest';
-import { describeFailingStep } from '../../src/operations/workflows/failing-steps.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { describeFailingStep } from '../../src/tools/operations/workflows/failing-steps.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { ids, running, startFleet } from '../stories/support/story.js';
 import { define } from '../support/workflow/fleet-tools.js';
 

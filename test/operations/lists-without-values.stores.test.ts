@@ -2,8 +2,8 @@
 import { defineWorkflow, type WorkflowStore } from 'pulsework/workflow';
 import { expect, vi } from 'vitest';
 import { z } from 'zod';
-import { findForks } from '../../src/operations/workflows/fork-search.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { findForks } from '../../src/workflow/old-formats/fork-search.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { onEveryStore } from '../support/workflow/every-store.js';
 import { define } from '../support/workflow/fleet-tools.js';
 

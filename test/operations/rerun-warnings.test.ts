@@ -1,8 +1,8 @@
 // The sentences that warn an operator before a retry or fork.
 import { expect, it } from 'vitest';
-import type { WorkflowStatus } from '../../src/core/records/workflow-journal.js';
-import { describeRerun } from '../../src/operations/workflows/rerun-warnings.js';
-import type { RerunPreview } from '../../src/workflow/client/rerun-preview.js';
+import type { WorkflowStatus } from '../../src/core/formats/workflow-journal.js';
+import { describeRerun } from '../../src/tools/operations/workflows/rerun-warnings.js';
+import type { RerunPreview } from '../../src/workflow/client/repair/rerun-preview.js';
 import type { WorkflowHistory } from '../../src/workflow/client/workflow-handle.js';
 import type { RerunRequest } from '../../src/workflow/rerun/rerun-request.js';
 

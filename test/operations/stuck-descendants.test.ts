@@ -2,11 +2,11 @@
 import { hours, seconds } from 'pulsework';
 import { memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
-import { relatedView } from '../../src/dashboard/routes/workflow-views.js';
-import { findRelatedRuns } from '../../src/operations/workflows/related-runs.js';
-import { buildWorkflowSpans } from '../../src/operations/workflows/spans.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
-import type { WorkflowKey, WorkflowRecord } from '../../src/ports/workflow-store.js';
+import { relatedView } from '../../src/tools/dashboard/routes/workflow-views.js';
+import { findRelatedRuns } from '../../src/tools/operations/workflows/related-runs.js';
+import { buildWorkflowSpans } from '../../src/tools/operations/workflows/spans.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
+import type { WorkflowKey, WorkflowRecord } from '../../src/ports/workflow/workflow-store.js';
 import { running, startFleet } from '../stories/support/story.js';
 import { runCli } from '../support/fixtures/run-cli.js';
 import { define } from '../support/workflow/fleet-tools.js';

@@ -1,9 +1,9 @@
 // The dashboard's list and its run page show the same requests, also from an inbox that the store must search.
 import { expect } from 'vitest';
-import { runFactsOf } from '../../src/dashboard/routes/run-facts.js';
-import { listWorkflowRows } from '../../src/dashboard/routes/workflow-list.js';
-import { requireWorkflowRecord } from '../../src/operations/workflows/actions.js';
-import { WorkflowOperations } from '../../src/operations/workflows/workflow-operations.js';
+import { runFactsOf } from '../../src/tools/dashboard/routes/run-facts.js';
+import { listWorkflowRows } from '../../src/tools/dashboard/routes/workflow-list.js';
+import { requireWorkflowRecord } from '../../src/tools/operations/workflows/actions.js';
+import { WorkflowOperations } from '../../src/tools/operations/workflows/workflow-operations.js';
 import { onEveryStore } from '../support/workflow/every-store.js';
 import { define } from '../support/workflow/fleet-tools.js';
 

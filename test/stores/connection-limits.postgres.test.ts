@@ -2,7 +2,7 @@
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished } from 'vitest';
-import { databaseFindings } from '../../src/operations/doctor/database-findings.js';
+import { databaseFindings } from '../../src/tools/operations/doctor/database-findings.js';
 import { databaseOf } from '../../src/ports/store-database.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import { PostgresPlace, test } from '../support/servers/postgres/postgres-test.js';

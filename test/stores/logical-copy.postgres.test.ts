@@ -9,7 +9,7 @@ import { postgresEffects, postgresOutbox, postgresWorkflowStore } from 'pulsewor
 import { Workflows, defineWorkflow } from 'pulsework/workflow';
 import { expect, onTestFinished, test, type TestContext } from 'vitest';
 import { z } from 'zod';
-import { databaseFindings } from '../../src/operations/doctor/database-findings.js';
+import { databaseFindings } from '../../src/tools/operations/doctor/database-findings.js';
 import { sectionOf } from '../architecture/markdown.js';
 import { PostgresServer, pathWithPostgres, postgresMissing } from '../support/servers/postgres/postgres-server.js';
 import { eventually } from '../support/workflow/every-store.js';

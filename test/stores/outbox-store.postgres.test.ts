@@ -2,7 +2,7 @@
 import { systemClock } from 'pulsework';
 import { describe, expect } from 'vitest';
 import type { OutboxLead } from '../../src/ports/outbox-store.js';
-import { encodeOutboxRecord } from '../../src/core/records/outbox-record.js';
+import { encodeOutboxRecord } from '../../src/core/formats/outbox-record.js';
 import { PostgresDatabase } from '../../src/stores/postgres/database/postgres-database.js';
 import { PostgresOutboxStore } from '../../src/stores/postgres/outbox/postgres-outbox-store.js';
 import { OUTBOX_STORE_CASES, type OutboxPlace } from '../conformance/outbox-store-cases.js';

@@ -1,5 +1,5 @@
 // Calls a dashboard's API as a signed-in script.
-import type { DashboardPlugin } from '../../src/dashboard/dashboard-plugin.js';
+import type { DashboardPlugin } from '../../src/tools/dashboard/dashboard-plugin.js';
 
 export interface DashboardAddress {
   readonly signInUrl: string | undefined;

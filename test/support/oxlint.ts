@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
-import { NPM } from '../../src/cli/package-managers.js';
-import { DEFAULT_TEMPLATE } from '../../src/cli/templates/default.js';
+import { NPM } from '../../src/tools/cli/package-managers.js';
+import { DEFAULT_TEMPLATE } from '../../src/tools/cli/templates/default.js';
 import { ROOT } from './repository-root.js';
 
 export interface Problem {

@@ -1,7 +1,7 @@
 // Test files share a process. This setup file undoes the settings with which one file would slow down or change later ones.
 import { setFlagsFromString } from 'node:v8';
 import { afterAll } from 'vitest';
-import { systemGlobalGuard } from '../../src/system/global-guard.js';
+import { systemGlobalGuard } from '../../src/system/determinism/global-guard.js';
 import './windows-cleanup.js';
 
 // Some commands call `limitHeapGrowth`.

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, type TestContext } from 'vitest';
-import { ALERT_RULES } from '../../src/cli/templates/alert-rules.js';
+import { ALERT_RULES } from '../../src/tools/cli/templates/alert-rules.js';
 import { prometheusMissing } from '../support/servers/prometheus.js';
 import { OUTAGES, type Series } from './alert-outages.js';
 

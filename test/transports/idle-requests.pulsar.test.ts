@@ -17,7 +17,7 @@ import {
 import { pulsar as official } from 'pulsework/pulsar';
 import { wire } from 'pulsework/wire';
 import { expect, onTestFinished } from 'vitest';
-import { decodeFrame } from '../../src/transports/wire/protocol/frames.js';
+import { decodeFrame } from '../../src/pulsar/client/protocol/frames.js';
 import { SocketClock } from '../support/fakes/wire-server.js';
 import { test } from '../support/pulsar-client/addon-test.js';
 import { startFrameRecorder } from '../support/servers/real-pulsar/frames/frame-recorder.js';

@@ -1,7 +1,7 @@
 // Runs the periodic checks that ask a broker a question. A check backs off while its answers do not change, and the
 // checks of one subject run together, so that they can share one request.
 import { minutes } from '../base/options.js';
-import { Alarm, type Timers } from '../base/timers.js';
+import { Alarm, type Timers } from '../base/async/timers.js';
 
 /** How long an idle worker may take to notice a problem. */
 export const IDLE_CHECK_INTERVAL_MS: number = minutes(1);

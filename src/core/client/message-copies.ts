@@ -1,12 +1,12 @@
 // Publishes copies of received messages, such as dead letters, with the original's schema and encryption.
 import { PulseworkError, isPermanentError } from '../base/errors.js';
-import { parseAvro } from '../message/avro-schema.js';
+import { parseAvro } from '../message/schemas/avro-schema.js';
 import type { EncodedPayload } from '../message/codec.js';
-import { splitKeyValueSchema } from '../message/key-value-schema.js';
+import { splitKeyValueSchema } from '../message/schemas/key-value-schema.js';
 import type { EncodedMessage } from '../message/message.js';
 import type { ProducerOptions } from '../message/producer-options.js';
 import { copyProperties, type MessageProperties } from '../message/properties.js';
-import { SCHEMA_PROPERTY, hasAvroOffset, schemaIdentity, type SchemaInfo } from '../message/schema-info.js';
+import { SCHEMA_PROPERTY, hasAvroOffset, schemaIdentity, type SchemaInfo } from '../message/schemas/schema-info.js';
 import type { SchemaRegistry } from './writer-schemas.js';
 
 /** A subset of `Publisher`, because core must not import ports. */

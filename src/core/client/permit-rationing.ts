@@ -1,6 +1,6 @@
 // Grants permits only for free handler slots while a worker is slow, so that it prefetches nothing. A topic whose
 // message is taken gets no new permit until a `receive` has to wait. The topics then take turns.
-import { Alarm, type Timers } from '../base/timers.js';
+import { Alarm, type Timers } from '../base/async/timers.js';
 
 /** The worker that receives from a subscription. */
 export interface PrefetchWorker {

@@ -1,6 +1,6 @@
 // Finds the schema that a received message was written with. Each version is fetched once.
 import type { ReceivedMessage } from '../message/message.js';
-import { SCHEMA_PROPERTY, isSchemaInfo, type SchemaInfo } from '../message/schema-info.js';
+import { SCHEMA_PROPERTY, isSchemaInfo, type SchemaInfo } from '../message/schemas/schema-info.js';
 import { withoutPartition } from '../message/topic-name.js';
 
 /** Undefined if the message has no schema, and `deleted` if the registry no longer has its version. */

@@ -1,8 +1,8 @@
 // What a publisher must avoid on a topic that is compacted, so that its keys stay readable.
 import type { EncodedPayload } from './codec.js';
-import { splitKeyValueSchema } from './key-value-schema.js';
+import { splitKeyValueSchema } from './schemas/key-value-schema.js';
 import type { ProducerOptions } from './producer-options.js';
-import type { SchemaInfo } from './schema-info.js';
+import type { SchemaInfo } from './schemas/schema-info.js';
 
 export const EMPTY_PROTOBUF_PROBLEM =
   'a Protobuf value whose fields all have their defaults encodes to no bytes, which would delete its key; declare a field as "optional" and set it, or publish null to delete the key';

@@ -3,7 +3,7 @@
 import { CONSUMER_OPTION_NAMES, checkConsumerFields, type ConsumerOptions } from './consumer-options.js';
 import { describeValue } from '../base/errors.js';
 import type { OptionChecker } from '../base/options.js';
-import type { SchemaInfo } from './schema-info.js';
+import type { SchemaInfo } from './schemas/schema-info.js';
 
 /**
  * `exclusive`: one consumer. `failover`: one active, others stand by. `shared`: many, no order.

@@ -3,7 +3,7 @@
 // each row with the real client.
 import { isFailedConnection } from '../base/connection-errors.js';
 import { isError } from '../base/errors.js';
-import { ignoreRejection } from '../base/is-promise.js';
+import { ignoreRejection } from '../base/async/is-promise.js';
 import { tryRead } from '../base/try-read.js';
 import { errorAndCauses } from './caused-by.js';
 

@@ -1,6 +1,6 @@
 // The attempt file format: a header line, then one line per change. Each line holds a complete record, so the last line
 // for a key wins and the file can be compacted to one line per record.
-import type { AttemptState, StoredAttempt } from '../../core/records/attempt-records.js';
+import type { AttemptState, StoredAttempt } from '../../core/formats/attempt-records.js';
 import { PulseworkError } from '../../core/base/errors.js';
 
 const FILE_FORMAT_NAME = 'pulsework-attempts';

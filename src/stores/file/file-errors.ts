@@ -1,6 +1,6 @@
 // Maps file system errors to Pulsework codes, distinguishing a full disk from missing permissions.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { ERROR_CODE_BY_ERRNO, FILE_SYSTEM_ADVICE_BY_CODE } from '../../core/records/file-system-codes.js';
+import { ERROR_CODE_BY_ERRNO, FILE_SYSTEM_ADVICE_BY_CODE } from '../../core/formats/file-system-codes.js';
 
 export function errnoOf(error: unknown): string | undefined {
   const { code } = toError(error) as { code?: unknown };

@@ -1,5 +1,5 @@
 // Applies `maxInboxBytes` as the durable stores do, so that tests meet the same limits.
-import type { InboxEvent, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import type { InboxEvent, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 
 /** Stored events never change. */
 const bytesByEvent = new WeakMap<InboxEvent, number>();

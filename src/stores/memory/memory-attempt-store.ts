@@ -1,5 +1,5 @@
 // An in-memory AttemptStore for tests. Its AttemptMemory survives a simulated crash, but not a real one.
-import { AttemptRecords, type AttemptEnd, type AttemptStart } from '../../core/records/attempt-records.js';
+import { AttemptRecords, type AttemptEnd, type AttemptStart } from '../../core/formats/attempt-records.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../ports/attempt-store.js';

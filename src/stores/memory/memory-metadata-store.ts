@@ -9,7 +9,7 @@ import {
   distinctIndexKeys,
   childNameOf,
   formatSequentialPath,
-} from '../../core/records/metadata-rules.js';
+} from '../../core/formats/metadata-rules.js';
 import type {
   IndexedEntry,
   IndexKey,
@@ -21,7 +21,7 @@ import type {
   SequenceWatch,
 } from '../../ports/metadata-store.js';
 import { SortedList } from './sorted-list.js';
-import { runInMicrotask } from '../../core/base/microtask.js';
+import { runInMicrotask } from '../../core/base/async/microtask.js';
 
 interface StoredEntry {
   readonly value: Uint8Array;

@@ -1,5 +1,5 @@
 // Outgoing workflow messages in write order, with their leases.
-import type { OutgoingRequest, OutgoingRow, TakenOutgoing, WorkflowKey } from '../../ports/workflow-store.js';
+import type { OutgoingRequest, OutgoingRow, TakenOutgoing, WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { workflowKeyToString } from './stored-workflow.js';
 
 interface QueuedMessage extends TakenOutgoing {

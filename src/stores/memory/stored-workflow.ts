@@ -1,13 +1,13 @@
 // The in-memory store's representation of a workflow.
-import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
-import type { CountedGroup } from '../../ports/workflow-counts.js';
+import { hasEnded, type JournalEntry } from '../../core/formats/workflow-journal.js';
+import type { CountedGroup } from '../../ports/workflow/workflow-counts.js';
 import {
   SINGLE_RUN_EVENT_ID_PATTERNS,
   MAX_CONSUMED_EVENT_IDS,
   applyStateChange,
   createInitialState,
   type WorkflowState,
-} from '../../ports/workflow-state.js';
+} from '../../ports/workflow/workflow-state.js';
 import type {
   InboxEvent,
   NewWorkflow,
@@ -17,7 +17,7 @@ import type {
   WorkflowRecord,
   WorkflowWrite,
   WriteAnswer,
-} from '../../ports/workflow-store.js';
+} from '../../ports/workflow/workflow-store.js';
 
 export interface StoredWorkflow {
   readonly key: WorkflowKey;

@@ -1,11 +1,11 @@
 // Runs a service in virtual time with one failing call, optionally crashing the process at that call. The embedded
 // broker and the stores survive, so a new runtime can recover from them. Runs are deterministic.
-import { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Transport } from '../../ports/transport.js';
-import type { DrainReport, Runtime } from '../../runtime/runtime.js';
+import type { DrainReport, Runtime } from '../../handlers/runtime.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
-import { embedded } from '../../transports/embedded/embedded-transport.js';
+import { embedded } from '../../pulsar/embedded/embedded-transport.js';
 import { FakeClock } from './fake-clock.js';
 import { FaultyTransport, type CountedCall, type Fault } from './faulty-transport.js';
 import { CrashableClock } from './crashable-clock.js';

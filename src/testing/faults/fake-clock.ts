@@ -1,5 +1,5 @@
 // A clock that advances only when a test tells it to. Timers run in due order, and promises settle between timers.
-import { bisectFirstIndex } from '../../broker/base/bisect.js';
+import { bisectFirstIndex } from '../../pulsar/broker/base/bisect.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker, minutes } from '../../core/base/options.js';
 import { toDelayMs, type Delay } from '../../core/base/temporal.js';

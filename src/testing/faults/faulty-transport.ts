@@ -1,11 +1,11 @@
 // A transport wrapper that fails the nth broker call. Repeating a scenario for each n tests every failure point.
-import { describeUnsupportedOptions } from '../../runtime/base/client-options.js';
+import { describeUnsupportedOptions } from '../../handlers/base/client-options.js';
 import { TransportError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Publisher, PublisherRequest, Subscription, Transport, TransportObserver } from '../../ports/transport.js';
 import { overrideSubscription } from './override-subscription.js';
-import type { SchemaInfo } from '../../core/message/schema-info.js';
+import type { SchemaInfo } from '../../core/message/schemas/schema-info.js';
 
 /**
  * How the call fails:

@@ -1,6 +1,6 @@
 // Skips the polls of an idle database. Once the database is used again, each poll resumes at its regular time.
 import { hours, seconds } from '../../core/base/options.js';
-import { Alarm } from '../../core/base/timers.js';
+import { Alarm } from '../../core/base/async/timers.js';
 import type { Clock, Timer } from '../../ports/clock.js';
 
 /** Long enough for every worker to poll after a change. */

@@ -1,7 +1,7 @@
 // A worker of a test fleet. Its name and its attempt store survive a restart.
 import { PulseworkError } from '../../core/base/errors.js';
-import type { RunningApplication } from '../../operations/start-application.js';
-import type { DrainReport, Runtime } from '../../runtime/runtime.js';
+import type { RunningApplication } from '../../tools/operations/start-application.js';
+import type { DrainReport, Runtime } from '../../handlers/runtime.js';
 import { AttemptMemory } from '../../stores/memory/memory-attempt-store.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { SimulatedProcess, type FleetRelease } from './fleet-process.js';

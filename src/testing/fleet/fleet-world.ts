@@ -1,12 +1,12 @@
 // The parts of a test fleet that outlive its processes: the clock, the broker, the database and the records.
-import { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import { TransportError } from '../../core/base/errors.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
-import type { WorkflowStore } from '../../ports/workflow-store.js';
-import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
+import type { HandlerPlan } from '../../handlers/plan/handler-plan.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
-import { embedded, type EmbeddedTransport } from '../../transports/embedded/embedded-transport.js';
+import { embedded, type EmbeddedTransport } from '../../pulsar/embedded/embedded-transport.js';
 import type { CrashableClock } from '../faults/crashable-clock.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { interceptMethods } from '../faults/intercept-methods.js';

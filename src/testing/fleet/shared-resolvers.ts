@@ -1,5 +1,5 @@
 // The processes of a plain config share its resolver, so only the last one that uses it may close it.
-import type { HandlerResolver } from '../../runtime/plan/handler-resolver.js';
+import type { HandlerResolver } from '../../handlers/plan/handler-resolver.js';
 import type { CrashableClock } from '../faults/crashable-clock.js';
 import { interceptMethods } from '../faults/intercept-methods.js';
 

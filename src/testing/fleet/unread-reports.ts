@@ -1,10 +1,10 @@
 // Skips the status reports in the middle of a long `advanceBy`, for as long as their topic has no reader.
-import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { Timer } from '../../ports/clock.js';
 import { replaceSampleTimers } from '../../ports/sample-timers.js';
-import { HISTORY_RETENTION_MS } from '../../runtime/status/handler-activity.js';
-import { STATUS_TOPIC } from '../../runtime/status/status-messages.js';
+import { HISTORY_RETENTION_MS } from '../../handlers/status/handler-activity.js';
+import { STATUS_TOPIC } from '../../handlers/status/status-messages.js';
 import type { CrashableClock } from '../faults/crashable-clock.js';
 
 export class UnreadReports {

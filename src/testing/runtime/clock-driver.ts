@@ -1,6 +1,6 @@
 // Advances a virtual clock while a test awaits a call, so that no call hangs.
 import { PulseworkError } from '../../core/base/errors.js';
-import { isPromise } from '../../core/base/is-promise.js';
+import { isPromise } from '../../core/base/async/is-promise.js';
 import { days } from '../../core/base/options.js';
 import { sleepOneRealMs } from '../../system/real-event-loop.js';
 import type { FakeClock } from '../faults/fake-clock.js';

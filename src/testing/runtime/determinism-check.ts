@@ -1,6 +1,6 @@
 // Fails a strict test for a non-deterministic call of its workflows, and any test for a changed step result.
 import { subcodeOf } from '../../core/base/error-subcodes.js';
-import type { PulseworkConfig } from '../../operations/config.js';
+import type { PulseworkConfig } from '../../tools/operations/config.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
 import { FLOW_TEST_HOOK, REPLAY_AFTER_STEP_TEST_HOOK, type WrapFlow } from '../../workflow/base/workflows-options.js';
 import { WorkflowError } from '../../workflow/define/workflow-errors.js';

@@ -2,7 +2,7 @@
 import { assertValidOptions, option } from '../../core/base/option-table.js';
 import { CLOCK_METHODS, type Clock } from '../../ports/clock.js';
 import type { EffectStore } from '../../ports/effect-store.js';
-import { SyncOutbox } from '../../runtime/effects/outbox.js';
+import { SyncOutbox } from '../../handlers/effects/outbox.js';
 import { MemoryOutboxStore, type MemoryOutboxTransaction } from '../../stores/memory/memory-outbox-store.js';
 import { MemoryEffectStore } from '../../stores/memory/memory-effect-store.js';
 import { systemClock } from '../../system/system-clock.js';

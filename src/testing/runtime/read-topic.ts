@@ -1,7 +1,7 @@
 // Reads all messages of an embedded topic for test assertions.
-import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
-import { embedded } from '../../transports/embedded/embedded-transport.js';
+import { embedded } from '../../pulsar/embedded/embedded-transport.js';
 import type { FakeClock } from '../faults/fake-clock.js';
 
 /**

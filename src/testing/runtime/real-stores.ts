@@ -1,8 +1,8 @@
 // Keeps a test of a whole config away from the application's real data.
 import type { OptionChecker } from '../../core/base/options.js';
-import { declaredStoreOptions, type PulseworkConfig } from '../../operations/config.js';
+import { declaredStoreOptions, type PulseworkConfig } from '../../tools/operations/config.js';
 import { isVolatileStore } from '../../ports/volatile-store.js';
-import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { HandlerPlan } from '../../handlers/plan/handler-plan.js';
 import { memoryAttemptStore } from '../../stores/memory/memory-attempt-store.js';
 
 const USE_MEMORY_STORE_HINT = 'use a memory store in tests, or pass "realStores: true" if this is a test database';

@@ -1,7 +1,7 @@
 // Records every message that an embedded broker stores, so tests can read even acknowledged messages without creating a
 // subscription.
-import type { BrokerStore, EntryAddress } from '../../broker/log/broker-store.js';
-import type { ChunkOrigin, Entry } from '../../broker/log/entry.js';
+import type { BrokerStore, EntryAddress } from '../../pulsar/broker/log/broker-store.js';
+import type { ChunkOrigin, Entry } from '../../pulsar/broker/log/entry.js';
 import type { EncodedMessage } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { withoutPartition } from '../../core/message/topic-name.js';

@@ -1,12 +1,12 @@
 // What `testRuntime` and `testFleet` share: publishing, advancing time and reading the results.
-import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import type { Delay } from '../../core/base/temporal.js';
 import { withDates, type MessageOptions } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
-import { encodeMessage } from '../../runtime/base/message-encoder.js';
+import { encodeMessage } from '../../handlers/base/message-encoder.js';
 import type { FakeClock } from '../faults/fake-clock.js';
 import type { DeterminismCheck } from './determinism-check.js';
 import type { TestTopicReader, TestDeadLetter, TestMessage, TestOutcome } from './test-topic-reader.js';

@@ -3,12 +3,12 @@ import { ConfigurationError, describeValue, toError } from '../../core/base/erro
 import { checkOptions } from '../../core/base/option-table.js';
 import { OptionChecker, hours, withoutUndefined } from '../../core/base/options.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
-import { CONFIG_OPTION_NAMES, runtimeOptionsOf, type PulseworkConfig } from '../../operations/config.js';
-import { WorkflowHandlers } from '../../operations/workflow-handlers.js';
-import type { WorkflowStore } from '../../ports/workflow-store.js';
-import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
-import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import { planStart, type StartPlan } from '../../runtime/plan/start-checks.js';
+import { CONFIG_OPTION_NAMES, runtimeOptionsOf, type PulseworkConfig } from '../../tools/operations/config.js';
+import { WorkflowHandlers } from '../../tools/operations/workflow-handlers.js';
+import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
+import type { HandlerPlan } from '../../handlers/plan/handler-plan.js';
+import type { RuntimeOptions } from '../../handlers/plan/runtime-options.js';
+import { planStart, type StartPlan } from '../../handlers/plan/start-checks.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import { RANDOM_TEST_HOOK } from '../../workflow/base/workflows-options.js';

@@ -1,16 +1,16 @@
 // The handler test kit: a deterministic runtime on an embedded broker and a FakeClock. Handlers must not await real
 // I/O.
-import { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { MAX_DURATION_MS, hours, seconds } from '../../core/base/options.js';
-import { assembleApplication } from '../../operations/start-application.js';
+import { assembleApplication } from '../../tools/operations/start-application.js';
 import type { Plugin } from '../../ports/plugin.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
-import { registerTestClock } from '../../runtime/base/late-reference.js';
-import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
-import type { Runtime } from '../../runtime/runtime.js';
+import { registerTestClock } from '../../handlers/base/late-reference.js';
+import type { RuntimeOptions } from '../../handlers/plan/runtime-options.js';
+import type { Runtime } from '../../handlers/runtime.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
-import { embedded } from '../../transports/embedded/embedded-transport.js';
+import { embedded } from '../../pulsar/embedded/embedded-transport.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import { FakeClock } from '../faults/fake-clock.js';
 import { CrashableClock } from '../faults/crashable-clock.js';

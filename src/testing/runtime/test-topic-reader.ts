@@ -14,7 +14,7 @@ import type { MessageProperties } from '../../core/message/properties.js';
 import { partitionName } from '../../core/message/topic-name.js';
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
-import type { HandlerPlan } from '../../runtime/plan/handler-plan.js';
+import type { HandlerPlan } from '../../handlers/plan/handler-plan.js';
 import type { RecordedMessage, RecordingBrokerStore } from './recording-broker-store.js';
 
 /** The settlement report of one delivery, with the delivered message. */

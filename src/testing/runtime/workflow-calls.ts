@@ -1,5 +1,5 @@
 // Keeps the workflow calls of `testRuntime` and `testWorkflow` from hanging on a clock that nobody advances.
-import { isPromise } from '../../core/base/is-promise.js';
+import { isPromise } from '../../core/base/async/is-promise.js';
 import { sleepOneRealMs } from '../../system/real-event-loop.js';
 import type { Workflows } from '../../workflow/workflows.js';
 import type { FakeClock } from '../faults/fake-clock.js';

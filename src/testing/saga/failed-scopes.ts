@@ -1,11 +1,11 @@
 // Finds the commands of a finished run whose scope was rolled back. The journal does not record scopes, so this replays it.
-import { normalizeResolver, type HandlerResolver } from '../../runtime/plan/handler-resolver.js';
+import { normalizeResolver, type HandlerResolver } from '../../handlers/plan/handler-resolver.js';
 import { consoleLogger } from '../../system/console-logger.js';
-import { systemGlobalGuard } from '../../system/global-guard.js';
+import { systemGlobalGuard } from '../../system/determinism/global-guard.js';
 import { waitForRealEventLoopTurn } from '../../system/real-event-loop.js';
 import { createCallJudges } from '../../workflow/define/determinism.js';
 import { instantiateWorkflows, type UninstantiatedWorkflow } from '../../workflow/define/workflow-plans.js';
-import type { CancellationScope } from '../../workflow/replay/cancellation-scope.js';
+import type { CancellationScope } from '../../workflow/execution/cancellation-scope.js';
 import { replaySnapshot } from '../../workflow/worker/dry-replay.js';
 import type { RecordedRun } from './recorded-runs.js';
 

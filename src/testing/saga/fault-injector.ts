@@ -1,16 +1,16 @@
 // Stands between the steps of one run and their providers. It notes what each step has done, and injects the faults.
 import { toError } from '../../core/base/errors.js';
-import { sleep } from '../../core/base/waits.js';
+import { sleep } from '../../core/base/async/waits.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { isOutcome, poison, type Outcome } from '../../core/outcome/outcome.js';
-import { STEP_ADDRESS_PROPERTY } from '../../core/records/step-address.js';
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import { STEP_ADDRESS_PROPERTY } from '../../core/formats/step-address.js';
+import type { JournalEntry } from '../../core/formats/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Plugin } from '../../ports/plugin.js';
-import type { WorkflowKey, WorkflowWrite } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowWrite } from '../../ports/workflow/workflow-store.js';
 import type { RunningStep } from '../../workflow/define/step-options.js';
 import { remoteStep, stepFailure } from '../../workflow/events/step-answers.js';
-import type { StepCommand } from '../../workflow/replay/commands/step.js';
+import type { StepCommand } from '../../workflow/execution/commands/step.js';
 import { stepStubNameOf, type WrapStep } from '../workflow/stubbed-workflows.js';
 import type { SagaFault, SagaFaultKind, SeenStep } from './saga-faults.js';
 

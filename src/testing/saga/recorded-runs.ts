@@ -4,10 +4,15 @@ import {
   isCommandEntry,
   type CommandEntry,
   type WorkflowStatus,
-} from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowSnapshot, WorkflowStore, WorkflowWrite } from '../../ports/workflow-store.js';
+} from '../../core/formats/workflow-journal.js';
+import type {
+  WorkflowKey,
+  WorkflowSnapshot,
+  WorkflowStore,
+  WorkflowWrite,
+} from '../../ports/workflow/workflow-store.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
-import { isInternalRecord } from '../../workflow/records/record-kinds.js';
+import { isInternalRecord } from '../../workflow/storage/internal/record-kinds.js';
 
 export interface RecordedRun extends Pick<WorkflowSnapshot, 'record' | 'journal'> {
   readonly status: WorkflowStatus | 'continued';

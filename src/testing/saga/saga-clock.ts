@@ -1,10 +1,10 @@
 // Advances the virtual time of one run of a saga, as far as its workflows need.
-import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import { seconds } from '../../core/base/options.js';
-import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import { sleepOneRealMs } from '../../system/real-event-loop.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
-import { isInternalRecord } from '../../workflow/records/record-kinds.js';
+import { isInternalRecord } from '../../workflow/storage/internal/record-kinds.js';
 import type { FakeClock } from '../faults/fake-clock.js';
 import { findNextDueWorkflow } from '../workflow/next-due.js';
 import { hasMessageInProgress, hasPendingTimer } from '../workflow/pending-work.js';

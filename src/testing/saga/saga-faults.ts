@@ -1,6 +1,6 @@
 // The faults that `checkSaga` injects at a step, and their names.
-import type { CompensationWord } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { CompensationWord } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 
 /** Refusals come first, so that a refusal causes the rollback in which a compensation gets its own faults. */
 export const SAGA_FAULT_KINDS = [

@@ -1,6 +1,6 @@
 // The scenario that a test gives to `checkSaga`, and the run that its `check` receives.
 import type { OptionChecker } from '../../core/base/options.js';
-import type { WorkflowStatus } from '../../core/records/workflow-journal.js';
+import type { WorkflowStatus } from '../../core/formats/workflow-journal.js';
 import type { ScenarioResult } from '../workflow/scenario-run.js';
 import { checkScenario, type CrashScenario } from '../workflow/scenario.js';
 

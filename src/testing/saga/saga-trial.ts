@@ -1,7 +1,7 @@
 // Runs a saga's scenario once with the given faults, and judges the run.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker, days } from '../../core/base/options.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { workflowNameOf } from '../../workflow/define/definition.js';
 import { readDefinitions, type UninstantiatedWorkflow } from '../../workflow/define/workflow-plans.js';
 import { ScenarioRun, type ScenarioResult } from '../workflow/scenario-run.js';

@@ -1,5 +1,5 @@
 // Reads why the events and trigger messages of a workflow were dead-lettered.
-import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
+import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import type { ReceivedMessage } from '../../core/message/message.js';
 import { REASON_PROPERTY } from '../../core/outcome/failure-properties.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../workflow/events/event-message.js';

@@ -1,5 +1,5 @@
 // Counts how often each workflow uses a member of `flow` that has an effect, or whose answer can differ between runs.
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import type { WrapFlow } from '../../workflow/base/workflows-options.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
 

@@ -1,5 +1,5 @@
 // Lets a workflow test use a resolver function that knows only the workflow classes.
-import type { HandlerResolver, ResolvableClass } from '../../runtime/plan/handler-resolver.js';
+import type { HandlerResolver, ResolvableClass } from '../../handlers/plan/handler-resolver.js';
 
 /** Constructs a handler class without parameters directly if `resolve` does not return an instance of it. */
 export function withConstructorFallback(

@@ -1,12 +1,12 @@
 // Watches the wait for a workflow that only a signal can move on, while other workflows keep waking. They may send that
 // signal after any number of wakes, so the wait fails only if they repeat one run that cannot. Otherwise it warns.
-import type { EmbeddedBroker } from '../../broker/embedded-broker.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import { warnVisibly } from '../../system/process-warning.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
-import { isInternalRecord, recordKindOf } from '../../workflow/records/record-kinds.js';
-import { describeWait } from '../../workflow/replay/command.js';
+import { isInternalRecord, recordKindOf } from '../../workflow/storage/internal/record-kinds.js';
+import { describeWait } from '../../workflow/execution/command.js';
 import { workflowTimeoutMs } from '../../workflow/worker/commands/workflow-timeout.js';
 import type { FakeClock } from '../faults/fake-clock.js';
 import type { FlowUseTracker } from './flow-use-tracker.js';

@@ -1,9 +1,9 @@
 // Finds the next point in virtual time at which a workflow can make progress.
-import type { DueWorkflow, WorkflowStore } from '../../ports/workflow-store.js';
+import type { DueWorkflow, WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import { limitersOf } from '../../workflow/limits/limit-protocol.js';
 import { isParked } from '../../workflow/limits/parked-keys.js';
-import { STEP_LIMITER_NAME, recordKindOf, recordNameOf } from '../../workflow/records/record-kinds.js';
-import { WorkflowRecords } from '../../workflow/records/workflow-records.js';
+import { STEP_LIMITER_NAME, recordKindOf, recordNameOf } from '../../workflow/storage/internal/record-kinds.js';
+import { WorkflowRecords } from '../../workflow/storage/workflow-records.js';
 
 /** Ignores schedules and idle limiters, which always have another wake time. */
 export async function findNextDueWorkflow(

@@ -1,8 +1,8 @@
 // A scenario that the test kit runs many times, each time with another fault.
 import { describeValue } from '../../core/base/errors.js';
 import type { OptionChecker } from '../../core/base/options.js';
-import type { HandlerResolver } from '../../runtime/plan/handler-resolver.js';
-import type { RuntimeOptions } from '../../runtime/plan/runtime-options.js';
+import type { HandlerResolver } from '../../handlers/plan/handler-resolver.js';
+import type { RuntimeOptions } from '../../handlers/plan/runtime-options.js';
 import type { WorkflowReference } from '../../workflow/define/definition.js';
 import { toStoredValue } from '../../workflow/define/plain-value.js';
 import type { DefinitionOrClass } from '../../workflow/define/workflow-plans.js';

@@ -1,5 +1,5 @@
 // Tracks which workflow steps ran and which results the store recorded.
-import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow/workflow-store.js';
 import { idempotencyKeyOf, toSendableKey } from '../../workflow/events/workflow-ids.js';
 
 /** One execution of a step function. */

@@ -1,7 +1,7 @@
 // Options of `Workflows.start` whose steps are watched, and some of them replaced.
-import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { Command } from '../../workflow/replay/command.js';
-import type { StepCommand } from '../../workflow/replay/commands/step.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
+import type { Command } from '../../workflow/execution/command.js';
+import type { StepCommand } from '../../workflow/execution/commands/step.js';
 import type { StepStub } from '../../workflow/steps/step-plugins.js';
 import type { RunningStep, ExtendedStep } from '../../workflow/define/step-options.js';
 import { STEP_STUBS_TEST_HOOK, type StepStubs, type WorkflowsOptions } from '../../workflow/base/workflows-options.js';

@@ -1,9 +1,9 @@
 // Tells the author of a test how to get a stuck workflow to its end. The run's own error names only terminal commands.
-import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import type { WorkflowHistory } from '../../workflow/client/workflow-handle.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { workflowKeyString } from '../../workflow/events/workflow-ids.js';
-import { stuckStepsOf, type StuckStep } from '../../workflow/records/stuck-commands.js';
+import { stuckStepsOf, type StuckStep } from '../../workflow/storage/runs/stuck-commands.js';
 
 const MAX_CHECKED_WORKFLOWS = 1_000;
 

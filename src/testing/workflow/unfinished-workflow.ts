@@ -1,9 +1,9 @@
 // Explains why a workflow under test cannot finish, from its pending waits and the last logged warning.
-import type { WorkflowWait } from '../../core/records/workflow-journal.js';
+import type { WorkflowWait } from '../../core/formats/workflow-journal.js';
 import type { LogFields, Logger } from '../../ports/logger.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { remedyForHandover } from '../../workflow/releases/handover.js';
-import { describeWait } from '../../workflow/replay/command.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
+import { remedyForHandover } from '../../workflow/rollouts/handover.js';
+import { describeWait } from '../../workflow/execution/command.js';
 import { describeKey } from '../../workflow/define/workflow-errors.js';
 import { isError } from '../../core/base/errors.js';
 import { mistakesOnlyLogger } from '../runtime/visible-mistakes.js';

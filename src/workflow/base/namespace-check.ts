@@ -2,7 +2,7 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import type { Logger } from '../../ports/logger.js';
 import { eventTopicName } from '../events/event-message.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 
 /**
  * - `worker`: claims the types that are evidently its own, and warns about the other unclaimed ones.

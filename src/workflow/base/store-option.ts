@@ -1,6 +1,6 @@
 // Checks that an option is a complete workflow store. A store that lacks a member could lose signals or starts.
 import { hasMethod, type OptionChecker } from '../../core/base/options.js';
-import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../../ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../../ports/workflow/workflow-store.js';
 
 const METHODS = ['open', 'close', ...WORKFLOW_STORE_METHODS];
 const CHANGES_METHODS = ['watch', 'announce'];

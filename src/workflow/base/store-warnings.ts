@@ -1,7 +1,7 @@
 // Warns at start if the workflow store does not fit the broker or the split into processes.
 import type { Logger } from '../../ports/logger.js';
 import type { Transport } from '../../ports/transport.js';
-import type { WorkflowStore } from '../../ports/workflow-store.js';
+import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
 
 /** @param otherNames the workflow types that `only` leaves to other processes */
 export function warnOfUnsuitableStore(

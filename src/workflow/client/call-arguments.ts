@@ -1,10 +1,10 @@
 // What every call of a client needs: the key and the declaration of its workflow, and an id for its event.
 import { OptionChecker } from '../../core/base/options.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { workflowNameOf, type WorkflowReference } from '../define/definition.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { notRegisteredError } from '../define/workflow-errors.js';
-import { anyVersionPermitsIdReuse } from '../intake/id-reuse.js';
+import { anyVersionPermitsIdReuse } from '../intake/id-reuse/id-reuse.js';
 import { generateUuid } from '../values/seeded-values.js';
 import type { ClientHost } from './client-host.js';
 

@@ -1,5 +1,5 @@
 // The pause between two tries of a call. A test that awaits the call cannot advance its clock, and must not hang.
-import { sleep } from '../../core/base/waits.js';
+import { sleep } from '../../core/base/async/waits.js';
 import type { Clock } from '../../ports/clock.js';
 
 /** @returns false if a test's clock has stopped before the delay was over */

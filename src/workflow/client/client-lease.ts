@@ -1,7 +1,12 @@
 // Lets a client write to a run as a worker would. The lease keeps workers and other callers out until the write is stored.
 import { seconds } from '../../core/base/options.js';
-import type { JournalEntry, WorkflowStatus } from '../../core/records/workflow-journal.js';
-import type { AcquiredWorkflow, WorkflowChange, WorkflowKey, WorkflowWrite } from '../../ports/workflow-store.js';
+import type { JournalEntry, WorkflowStatus } from '../../core/formats/workflow-journal.js';
+import type {
+  AcquiredWorkflow,
+  WorkflowChange,
+  WorkflowKey,
+  WorkflowWrite,
+} from '../../ports/workflow/workflow-store.js';
 import { sleepUnlessStopped } from './caller-sleep.js';
 import type { ClientHost } from './client-host.js';
 

@@ -1,8 +1,8 @@
 // Streams a workflow's progress from its journal, in order, whichever workers run it. Reads the store after each local
 // write, and otherwise once per scan interval.
-import { hasEnded, readRunOrigin } from '../../core/records/workflow-journal.js';
-import type { WorkflowProgress } from '../../ports/workflow-progress.js';
-import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { hasEnded, readRunOrigin } from '../../core/formats/workflow-journal.js';
+import type { WorkflowProgress } from '../../ports/workflow/workflow-progress.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { startIdOf } from '../events/run-identity.js';
 import { JournalProgressMapper } from '../reporting/progress.js';
 import type { ClientHost } from './client-host.js';

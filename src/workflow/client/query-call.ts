@@ -1,6 +1,6 @@
 // The caller's side of a query: its request, and the parsing of its answer.
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import type { QueryOptions } from '../define/contract-types.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';

@@ -3,7 +3,7 @@ import { PulseworkError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import { findVersion } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, workflowNotFoundError } from '../define/workflow-errors.js';
-import { queryReplyOf, wakeUpKeyOfQuery } from '../records/queries.js';
+import { queryReplyOf, wakeUpKeyOfQuery } from '../storage/internal/queries.js';
 import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import { parseQueryResult, type QueryCall } from './query-call.js';

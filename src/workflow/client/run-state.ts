@@ -1,12 +1,12 @@
 // Sums up the facts about a run on which an operator's decision rests, so that a request can name what its operator saw.
-import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { ignoreDamagedOrUnreadable } from '../../core/formats/damaged-data.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { startIdOf } from '../events/run-identity.js';
 import { hasOpenPause } from '../pauses/pauses.js';
-import { isBlockedForCrashes } from '../records/crash-counts.js';
-import { decodeEventFor } from '../records/inbox-item.js';
-import { stuckCommandNumbersOf } from '../records/stuck-commands.js';
+import { isBlockedForCrashes } from '../storage/runs/crash-counts.js';
+import { decodeEventFor } from '../storage/events/inbox-item.js';
+import { stuckCommandNumbersOf } from '../storage/runs/stuck-commands.js';
 import { shortHash } from '../values/run-values.js';
 import type { ClientHost } from './client-host.js';
 

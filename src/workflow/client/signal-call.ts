@@ -1,8 +1,8 @@
 // Checks the name and payload of a caller's signal.
-import { describeReservedSignalName } from '../../core/records/engine-signals.js';
+import { describeReservedSignalName } from '../../core/formats/engine-signals.js';
 import { checkOptionsArgument, option, type OptionTable } from '../../core/base/option-table.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { toValidatedStoredValue } from '../define/runnable-workflow.js';
 import { invalidValueError } from '../define/workflow-errors.js';
 import type { StartEvent } from '../events/event-message.js';

@@ -4,10 +4,10 @@ import { PulseworkError, isClosedError, toError } from '../../core/base/errors.j
 import { exponentialDelayMs } from '../../core/base/exponential-delay.js';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
-import { tagErrorAsOutage } from '../../runtime/base/publish-failure.js';
-import type { Publishers } from '../../runtime/publish/publishers.js';
+import { tagErrorAsOutage } from '../../handlers/base/publish-failure.js';
+import type { Publishers } from '../../handlers/publish/publishers.js';
 import { isStoreUnavailable } from '../intake/store-failures.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { sleepUnlessStopped } from './caller-sleep.js';
 
 const FIRST_RETRY_MS = 100;

@@ -3,14 +3,14 @@
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { seconds } from '../../core/base/options.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { StoredStreamBatch, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { StoredStreamBatch, WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import { WorkflowError, describeKey, invalidValueError, workflowNotFoundError } from '../define/workflow-errors.js';
 import { startIdOf } from '../events/run-identity.js';
 import { itemsOf, undeclaredStreamProblem } from '../events/stream-items.js';
 import { findStartsAfterStop } from '../intake/addressed-run.js';
-import type { StreamPage } from '../records/streams.js';
+import type { StreamPage } from '../storage/runs/streams.js';
 import type { ClientHost } from './client-host.js';
 import { StreamWatcher } from './stream-watcher.js';
 import type { StreamEvent, StreamOptions } from './workflow-handle.js';

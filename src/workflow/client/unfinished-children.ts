@@ -1,14 +1,14 @@
 // A workflow ends without waiting for its children, which may still be running or compensating. A retry must wait for
 // them, or their work would overlap with the work of the new run.
 import { PulseworkError } from '../../core/base/errors.js';
-import { sleep } from '../../core/base/waits.js';
-import { isDamagedData } from '../../core/records/damaged-data.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { sleep } from '../../core/base/async/waits.js';
+import { isDamagedData } from '../../core/formats/damaged-data.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import type { ClientHost } from './client-host.js';
 import { describeKey, wrongStateError } from '../define/workflow-errors.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
-import { isChildOf, uncompletedChildren } from '../records/left-children.js';
+import { isChildOf, uncompletedChildren } from '../storage/events/left-children.js';
 
 export const CHILD_END_TIMEOUT_MS = 10_000;
 export const CHILD_POLL_INTERVAL_MS = 200;

@@ -1,6 +1,6 @@
 // A termination that finds no workflow is published, because the workflow's start may still be on the topic. If the
 // caller then starts the workflow itself, the termination must not arrive afterwards and end that run.
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 

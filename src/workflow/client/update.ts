@@ -3,8 +3,8 @@ import { assertTimeUnits } from '../../core/handler/mistaken-time.js';
 import { PulseworkError } from '../../core/base/errors.js';
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
 import { seconds } from '../../core/base/options.js';
-import { hasEnded, type UpdateAnswer } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { hasEnded, type UpdateAnswer } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import type { UpdateSchemas } from '../define/contract-types.js';
 import type { IdReusePolicy } from '../define/definition.js';
 import { fromJournalError } from '../define/recorded-error.js';
@@ -17,11 +17,11 @@ import {
   wrongStateError,
 } from '../define/workflow-errors.js';
 import { namesRun, startIdOf, type RunAddress } from '../events/run-identity.js';
-import { idReuseOf } from '../intake/id-reuse.js';
-import { requestsForNextRun, restartIfSignalsUnread } from '../intake/next-run.js';
-import { releasedEventId, storedEventId } from '../records/event-ids.js';
-import { decodeEvent, itemsOfKind } from '../records/inbox-item.js';
-import { updateAnswersIn, createUpdateEvent, mayHoldUpdateAnswers } from '../records/update-events.js';
+import { idReuseOf } from '../intake/id-reuse/id-reuse.js';
+import { requestsForNextRun, restartIfSignalsUnread } from '../intake/id-reuse/next-run.js';
+import { releasedEventId, storedEventId } from '../storage/events/event-ids.js';
+import { decodeEvent, itemsOfKind } from '../storage/events/inbox-item.js';
+import { updateAnswersIn, createUpdateEvent, mayHoldUpdateAnswers } from '../storage/events/update-events.js';
 import { declarationFor } from './call-arguments.js';
 import type { ClientHost } from './client-host.js';
 import type { EventSender } from './event-sender.js';

@@ -1,5 +1,5 @@
 // What the `idReuse` option allows.
-import { hasEnded, type WorkflowStatus } from '../../core/records/workflow-journal.js';
+import { hasEnded, type WorkflowStatus } from '../../core/formats/workflow-journal.js';
 import type { IdReusePolicy } from './definition.js';
 
 export function permitsIdReuse(policy: IdReusePolicy | undefined): boolean {

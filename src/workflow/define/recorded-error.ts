@@ -4,8 +4,8 @@ import { isTakenChildIdText, stepFailureText, takenChildIdText } from '../../cor
 import { tryRead } from '../../core/base/try-read.js';
 import { truncateErrorText } from '../../core/outcome/failure-report.js';
 import { redactBytes, redactText, type Redact } from '../../core/outcome/redaction.js';
-import { toRedactedJournalError, type JournalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { toRedactedJournalError, type JournalError } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { toStoredValue, fromStoredValue, mapStoredBytes } from './plain-value.js';
 import { isBasicAuth, toStorableErrorField } from './stored-headers.js';
 import { WorkflowError, describeKey } from './workflow-errors.js';

@@ -1,7 +1,7 @@
 // A validated workflow definition, ready to run.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { toError } from '../../core/base/errors.js';
-import { formatValidationIssues } from '../../runtime/base/payload.js';
+import { formatValidationIssues } from '../../handlers/base/payload.js';
 import type { WorkflowMethod, WorkflowOptions } from './definition.js';
 import type { JudgeCall } from './determinism.js';
 import { findDroppedGetter } from './dropped-getters.js';

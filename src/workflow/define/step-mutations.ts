@@ -1,7 +1,7 @@
 // Refuses a workflow in which a step changes a variable that the workflow then reads. A replay skips the step, so the
 // run would go on with the old value.
 import { ConfigurationError } from '../../core/base/errors.js';
-import type * as CompiledWorkflow from '../../lint/compiled-workflow.js';
+import type * as CompiledWorkflow from '../lint/compiled-workflow.js';
 import { lineageOf } from './determinism.js';
 import type { UninstantiatedWorkflow } from './workflow-plans.js';
 
@@ -13,7 +13,7 @@ let analysis: typeof CompiledWorkflow | undefined;
 
 /** Only a process that runs workflows loads the parser. That takes real time, so a test kit calls this beforehand. */
 export async function loadStepAnalysis(): Promise<typeof CompiledWorkflow> {
-  analysis ??= await import('../../lint/compiled-workflow.js');
+  analysis ??= await import('../lint/compiled-workflow.js');
   return analysis;
 }
 

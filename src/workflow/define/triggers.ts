@@ -1,5 +1,5 @@
 // Declares the topics whose messages start, signal or cancel a workflow, or answer its callbacks.
-import { CANCELLATION_NAME, describeReservedSignalName } from '../../core/records/engine-signals.js';
+import { CANCELLATION_NAME, describeReservedSignalName } from '../../core/formats/engine-signals.js';
 import { describeValue } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
 import type { Delivery } from '../../core/handler/delivery.js';
@@ -7,7 +7,7 @@ import type { PayloadOf } from '../../core/handler/handler-definition.js';
 import type { InitialPosition } from '../../core/message/subscription-spec.js';
 import { isTopic, topic, type Topic } from '../../core/message/topic.js';
 import type { Outcome, Skip } from '../../core/outcome/outcome.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 
 export { CANCELLATION_NAME };
 

@@ -6,7 +6,7 @@
 // A callback is two commands: the first records the token, and the second waits for the answer.
 import { SECRET_LENGTH, randomSecret } from '../../system/random-secret.js';
 import { sha256 } from '../../system/sha256.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { isWorkflowName } from '../define/definition.js';
 
 const ANSWER_NAME_PREFIX = 'pulsework.callback.';

@@ -1,7 +1,7 @@
 // A remote step may succeed when no run can compensate it any more. The intake reports that for an ended workflow, and
 // the worker for a running one.
-import type { StepDonePayload } from '../../core/records/step-address.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { StepDonePayload } from '../../core/formats/step-address.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { isAnswerFor } from './run-identity.js';
 
 export const LATE_REPLY_WARNING =

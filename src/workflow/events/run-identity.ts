@@ -2,7 +2,7 @@
 // - The answer to a command names the run that asked, by its seed.
 // - A call through the handle of a start names that start, which covers its continuations and retries.
 // - Any other call names only the id, and reaches whichever run has it.
-import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowEvent, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 
 /** All fields are absent in a call for whichever run has the id. */

@@ -1,7 +1,7 @@
 // Helpers for handlers that run remote steps. The reply is an outgoing message of the outcome, so the broker confirms
 // it before the request is acknowledged.
 import { redactText } from '../../core/outcome/redaction.js';
-import { HandlerDelivery } from '../../runtime/invoke/handler-run.js';
+import { HandlerDelivery } from '../../handlers/invoke/handler-run.js';
 import type { Delivery } from '../../core/handler/delivery.js';
 import { ConfigurationError, describeValue, isError } from '../../core/base/errors.js';
 import { findRefusedValue } from '../../core/base/refused-value.js';
@@ -19,9 +19,9 @@ import {
   type RetryAfter,
   type Success,
 } from '../../core/outcome/outcome.js';
-import type { JournalError } from '../../core/records/workflow-journal.js';
+import type { JournalError } from '../../core/formats/workflow-journal.js';
 import { toJournalError } from '../define/recorded-error.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { workflowNameOf, type WorkflowReference } from '../define/definition.js';
 import type { RunningStep } from '../define/step-options.js';
 import { eventTopic } from './event-message.js';
@@ -31,7 +31,7 @@ import {
   parseStepAddress,
   type StepAddress,
   type StepDonePayload,
-} from '../../core/records/step-address.js';
+} from '../../core/formats/step-address.js';
 import { messageIdOf } from './workflow-ids.js';
 
 type StepRequest = Pick<Delivery, 'properties'>;

@@ -1,9 +1,9 @@
 // The stored form of chunks and resets. All streams of a workflow share one sequence of batches.
-import type { StreamBatch, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { StreamBatch, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import type { WorkflowOptions } from '../define/definition.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { WorkflowError } from '../define/workflow-errors.js';
-import { formatValidationIssues } from '../../runtime/base/payload.js';
+import { formatValidationIssues } from '../../handlers/base/payload.js';
 import { jsonBytesOf } from './event-limits.js';
 import { startIdOf } from './run-identity.js';
 

@@ -1,6 +1,6 @@
 // Unique ids for a workflow's messages and steps. They are stable across retries and replays.
-import type { KeptKey } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { KeptKey } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 
 const MESSAGE_ID_START = 'workflow/';

@@ -1,14 +1,14 @@
 // Finds the run that a handle or an event names.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { ReadHints } from '../../ports/omitted-values.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { ReadHints } from '../../ports/workflow/omitted-values.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { allowsReuse } from '../define/id-reuse-policy.js';
 import { startIdOf, type RunAddress } from '../events/run-identity.js';
-import { recordsEventIds, takenStartIds } from '../records/event-ids.js';
-import { isStartRequestId } from '../records/waiting-starts.js';
-import { anyVersionPermitsIdReuse, idReuseOf } from './id-reuse.js';
+import { recordsEventIds, takenStartIds } from '../storage/events/event-ids.js';
+import { isStartRequestId } from '../storage/internal/waiting-starts.js';
+import { anyVersionPermitsIdReuse, idReuseOf } from './id-reuse/id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
-import { restartIfSignalsUnread, requestsAwaitingStop, requestsForNextRun } from './next-run.js';
+import { restartIfSignalsUnread, requestsAwaitingStop, requestsForNextRun } from './id-reuse/next-run.js';
 
 /**
  * A start whose signal is left unread moves on to the next run, which this call begins if no worker has done so yet.

@@ -1,6 +1,6 @@
 // The client that retries a parent cannot read a child of another service, so the child's worker checks the cut too.
-import { toRedactedJournalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { toRedactedJournalError } from '../../core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { findFamilyWork, summarizeChild, type FamilyReader } from '../rerun/family-work.js';
 import { listStandingWork } from '../rerun/standing-work.js';

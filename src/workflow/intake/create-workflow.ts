@@ -1,6 +1,6 @@
 // Creates the first run under an id.
-import type { LeaseOffer } from '../../ports/early-calls.js';
-import type { NewWorkflow, WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import type { LeaseOffer } from '../../ports/workflow/early-calls.js';
+import type { NewWorkflow, WorkflowEvent, WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
 type Dependencies = Pick<IntakeDependencies, 'records' | 'clock' | 'feed' | 'startRanks' | 'withLeaseOffer'>;

@@ -7,9 +7,9 @@ import { PulseworkError, isPermanentError, toError } from '../../core/base/error
 import type { MessageProperties } from '../../core/message/properties.js';
 import { dependencyDown, retry, type Outcome } from '../../core/outcome/outcome.js';
 import { withSteadyProbes } from '../../core/outcome/settlement.js';
-import type { StepDonePayload } from '../../core/records/step-address.js';
-import { hasEnded, toRedactedJournalError } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { StepDonePayload } from '../../core/formats/step-address.js';
+import { hasEnded, toRedactedJournalError } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import {
   describeKey,
   runReplacedError,
@@ -24,7 +24,7 @@ import { appendEvent } from './append-event.js';
 import { validateEvent } from './event-validation.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { STORED_RESULT, type IntakeResult } from './intake-result.js';
-import { beginRunForUnreadSignals } from './next-run.js';
+import { beginRunForUnreadSignals } from './id-reuse/next-run.js';
 import { parentCommandOf, replyToParent } from './parent-replies.js';
 import { rejectChildStart, storeStart } from './start-intake.js';
 

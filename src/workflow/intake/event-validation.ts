@@ -1,11 +1,11 @@
 // Checks an event against the schemas of its workflow.
 //
 // The schema's output is stored with each accepted input and signal, so a later schema cannot reject or change it.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow-store.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { signalOfStartEvent, type EventMessage, type StartEvent, type InboxMessage } from '../events/event-message.js';
-import { updateNameOf } from '../records/update-events.js';
+import { updateNameOf } from '../storage/events/update-events.js';
 import { acceptValue, type AcceptResult } from '../values/accepted-values.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 

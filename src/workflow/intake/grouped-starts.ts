@@ -6,7 +6,7 @@
 import type { MessageProperties } from '../../core/message/properties.js';
 import type { EventMessage, StartEvent } from '../events/event-message.js';
 import { checkEvent, wakesWorkflow } from './event-intake.js';
-import { anyVersionPermitsIdReuse } from './id-reuse.js';
+import { anyVersionPermitsIdReuse } from './id-reuse/id-reuse.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 import { storeStart } from './start-intake.js';
 

@@ -1,7 +1,7 @@
 // Reports a child that has completed although its parent had stopped waiting, so that nothing undoes its work. The result
 // may reach a parent that goes on, one that is about to end, or one that has ended.
-import { isCommandEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { isCommandEntry } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import type { ChildResult } from '../events/event-message.js';
 import { isAnswerFor } from '../events/run-identity.js';

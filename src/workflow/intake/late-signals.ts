@@ -1,6 +1,6 @@
 // A signal for a run that has ended is never dropped silently. Its caller gets an error or, if the signal has come
 // through the event topic, it becomes a dead letter.
-import { describeReservedSignalName } from '../../core/records/engine-signals.js';
+import { describeReservedSignalName } from '../../core/formats/engine-signals.js';
 import type { EventMessage } from '../events/event-message.js';
 import type { IntakeResult } from './intake-result.js';
 

@@ -1,6 +1,6 @@
 // The replies to a workflow that has started a child or asked for a result. Each names the run that asked.
-import { hasEnded, type LeftWork } from '../../core/records/workflow-journal.js';
-import type { WorkflowParent, WorkflowRecord } from '../../ports/workflow-store.js';
+import { hasEnded, type LeftWork } from '../../core/formats/workflow-journal.js';
+import type { WorkflowParent, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import type { ChildResult, EventMessage, StartEvent } from '../events/event-message.js';
 import { messageIdOf } from '../events/workflow-ids.js';
 import type { IntakeResult } from './intake-result.js';

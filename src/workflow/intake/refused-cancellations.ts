@@ -2,13 +2,13 @@
 // a run that has timed out, until its rollback begins. The code of such a run may be in a cleanup whose wait precedes a
 // refund, or may have caught the timeout in order to continue. Only the sender can know which.
 import { withSubcode } from '../../core/base/error-subcodes.js';
-import { ignoreDamagedOrUnreadable } from '../../core/records/damaged-data.js';
-import { hasEnded, isCommandEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { ignoreDamagedOrUnreadable } from '../../core/formats/damaged-data.js';
+import { hasEnded, isCommandEntry } from '../../core/formats/workflow-journal.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { cancellationTooLateError, wrongStateError } from '../define/workflow-errors.js';
 import { isIdFromWorkflow } from '../events/workflow-ids.js';
-import { decodeEvent } from '../records/inbox-item.js';
-import { hasReceivedCancellation } from '../records/received-cancellation.js';
+import { decodeEvent } from '../storage/events/inbox-item.js';
+import { hasReceivedCancellation } from '../storage/events/received-cancellation.js';
 import type { IntakeDependencies } from './intake-dependencies.js';
 
 type Dependencies = Pick<IntakeDependencies, 'records'>;

@@ -1,7 +1,7 @@
 // Tells an outage of the workflow store from the failure of one call, without another call.
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
-import { isDamagedData } from '../../core/records/damaged-data.js';
-import type { StoreOperation } from '../records/store-calls.js';
+import { isDamagedData } from '../../core/formats/damaged-data.js';
+import type { StoreOperation } from '../storage/store-calls.js';
 
 const UNAVAILABLE_CODES: readonly ErrorCode[] = [
   'STORE_UNREACHABLE',

@@ -2,15 +2,15 @@
 // so a process does it only after it has sent the run a certain amount, and for as long as the run is full.
 import type { LRUCache } from 'lru-cache';
 import { countedCache } from '../../core/base/bounded.js';
-import { describeReservedSignalName } from '../../core/records/engine-signals.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import { describeReservedSignalName } from '../../core/formats/engine-signals.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { wrongStateError } from '../define/workflow-errors.js';
 import { jsonBytesOf } from '../events/event-limits.js';
 import { signalOfStartEvent, type EventMessage } from '../events/event-message.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
-import type { MeasuredInbox } from '../records/runs.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { MeasuredInbox } from '../storage/runs/runs.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 
 const MAX_UNREAD_MIB = 32;
 export const MAX_UNREAD_BYTES: number = MAX_UNREAD_MIB * 2 ** 20;

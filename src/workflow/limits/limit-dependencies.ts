@@ -1,8 +1,8 @@
 // The services of a worker that its limiters use.
-import type { WorkflowVersion } from '../../ports/workflow-store.js';
+import type { WorkflowVersion } from '../../ports/workflow/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
-import type { ReleasePresence } from '../releases/release-presence.js';
+import type { ReleasePresence } from '../rollouts/release-presence.js';
 import type { LimiterPageCache } from './limiter-pages.js';
 
 export interface LimitDependencies extends Pick<

@@ -1,6 +1,6 @@
 // Two releases may give one workflow version different limits. The strictest limits of any live worker then apply.
-import type { ReleaseTrait } from '../releases/presence-entries.js';
-import type { LiveTrait } from '../releases/release-presence.js';
+import type { ReleaseTrait } from '../rollouts/presence-entries.js';
+import type { LiveTrait } from '../rollouts/release-presence.js';
 import { isLimited, type WorkflowLimit } from '../define/limit-options.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import type { DeclaredLimit } from './limiter-state.js';

@@ -1,9 +1,9 @@
 // The runs of a workflow type as the holders of a limiter's permits. A run holds its permit from its beginning to its end.
 import { minutes } from '../../core/base/options.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
-import { nextPollAtMs } from '../records/controller-record.js';
-import { heldPermits, permitRunIdOf, roundOf, type PermitEvent } from '../records/permits.js';
-import { workflowOfRecord } from '../records/record-kinds.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
+import { nextPollAtMs } from '../storage/internal/controller-record.js';
+import { heldPermits, permitRunIdOf, roundOf, type PermitEvent } from '../storage/internal/permits.js';
+import { workflowOfRecord } from '../storage/internal/record-kinds.js';
 import type { LimitDependencies } from './limit-dependencies.js';
 import {
   WORKFLOW_TYPE_LIMITER_ID,

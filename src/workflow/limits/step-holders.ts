@@ -1,7 +1,7 @@
 // The attempts of steps as the holders of a limiter's permits. Any worker of the store may make a pass, so this reads
 // only what needs neither a workflow's code nor its codec.
 import { seconds } from '../../core/base/options.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import type { LimitDependencies } from './limit-dependencies.js';
 import { LimitedRuns } from './limited-runs.js';
 import type { Permit, PermitWaiter } from './limiter-state.js';

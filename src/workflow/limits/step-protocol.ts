@@ -6,15 +6,15 @@
 //
 // A claim or an offer expires unless the run's record shows the running attempt, so a crash leaks no permit.
 import { minutes } from '../../core/base/options.js';
-import type { AwaitedPermit } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { AwaitedPermit } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 import type { WorkflowLimit } from '../define/limit-options.js';
 import type { StepLimit } from '../define/step-limit.js';
-import type { ControllerSnapshot } from '../records/controller-record.js';
-import type { Controllers } from '../records/controllers.js';
-import { STEP_LIMITER_NAME } from '../records/record-kinds.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { ControllerSnapshot } from '../storage/internal/controller-record.js';
+import type { Controllers } from '../storage/internal/controllers.js';
+import { STEP_LIMITER_NAME } from '../storage/internal/record-kinds.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { findActivePermit, queueOf, type LimiterState, type Permit, type PermitWaiter } from './limiter-state.js';
 import { isSameLimit, stricterOf } from './live-limits.js';
 import { isEmpty } from './waiter-queue.js';

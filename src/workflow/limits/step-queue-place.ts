@@ -1,6 +1,6 @@
 // Tells an operator how many steps wait before one in the queue of a step limit.
-import type { AwaitedPermit } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { AwaitedPermit } from '../../core/formats/workflow-journal.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { queueOf } from './limiter-state.js';
 import { ONLY_KEY, previewState, stepLimiterKey, stepLimitersOf } from './step-protocol.js';
 

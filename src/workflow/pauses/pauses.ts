@@ -1,10 +1,10 @@
 // The pause of one workflow is an event that stays in its inbox. The pause of a whole type is a store record.
 //
 // A paused activation records the results of its running steps without advancing the code.
-import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow-store.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
-import type { InboxItem } from '../records/inbox-item.js';
-import { isBlockedByMistake, markMistake } from '../records/mistake-blocks.js';
+import type { WorkflowChange, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
+import type { InboxItem } from '../storage/events/inbox-item.js';
+import { isBlockedByMistake, markMistake } from '../storage/runs/mistake-blocks.js';
 
 const PAUSED_ERROR_NAME = 'WorkflowPaused';
 

@@ -1,7 +1,7 @@
 // Sends local workflow progress to telemetry and listeners. Each listener has a bounded queue. A slow listener loses
 // its oldest events and is told how many; it never delays workflows or other listeners.
 import { assertValidOptions, option, type OptionTable } from '../../core/base/option-table.js';
-import type { WorkflowProgress } from '../../ports/workflow-progress.js';
+import type { WorkflowProgress } from '../../ports/workflow/workflow-progress.js';
 import type { WorkflowTelemetry } from './workflow-telemetry.js';
 
 export interface ProgressOptions {

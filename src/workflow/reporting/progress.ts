@@ -1,8 +1,8 @@
 // Converts journal entries to progress events, without side effects.
-import { decodeEntry } from '../../core/records/decoded-entry.js';
-import { type CommandKind, type JournalEntry, type MovedDeadline } from '../../core/records/workflow-journal.js';
-import type { WorkflowProgress } from '../../ports/workflow-progress.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import { decodeEntry } from '../../core/formats/decoded-entry.js';
+import { type CommandKind, type JournalEntry, type MovedDeadline } from '../../core/formats/workflow-journal.js';
+import type { WorkflowProgress } from '../../ports/workflow/workflow-progress.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 
 /** Command details that a journal entry does not contain. */
 export interface CommandDetails {

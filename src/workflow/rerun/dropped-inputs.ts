@@ -1,9 +1,9 @@
 // The signals, updates and callback answers that a run has received, and that its retry or fork does not keep.
-import type { KeptTurn } from '../../core/records/workflow-journal.js';
-import type { WorkflowEvent } from '../../ports/workflow-store.js';
+import type { KeptTurn } from '../../core/formats/workflow-journal.js';
+import type { WorkflowEvent } from '../../ports/workflow/workflow-store.js';
 import { fromStoredValue, toStoredValue } from '../define/plain-value.js';
-import { createKeptSignalEvent } from '../records/kept-signals.js';
-import { describeTurn } from '../replay/kept-turns.js';
+import { createKeptSignalEvent } from '../storage/runs/kept-signals.js';
+import { describeTurn } from '../execution/retries/kept-turns.js';
 import type { RunTurn, RunTurns } from './run-turns.js';
 
 export interface DroppedInputs {

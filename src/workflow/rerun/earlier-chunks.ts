@@ -1,7 +1,7 @@
 // Lists the chunks that a retry must reset, and that a retry or fork writes again for the steps that it keeps.
-import { entriesOfKind } from '../../core/records/decoded-entry.js';
-import { isCommandEntry, readRunOrigin, type EarlierChunks } from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { entriesOfKind } from '../../core/formats/decoded-entry.js';
+import { isCommandEntry, readRunOrigin, type EarlierChunks } from '../../core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { startIdOf } from '../events/run-identity.js';
 import { sourceOf } from '../events/stream-items.js';
 import { readRunTurns } from './run-turns.js';

@@ -1,12 +1,12 @@
 // Finds where a run went wrong: at `from`, or else at its cancellation or the operation whose error it threw.
-import { decodeEntry } from '../../core/records/decoded-entry.js';
+import { decodeEntry } from '../../core/formats/decoded-entry.js';
 import {
   isCommandEntry,
   type CommandEntry,
   type JournalEntry,
   type JournalError,
-} from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+} from '../../core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { stepFailedError } from '../define/recorded-error.js';
 import { WorkflowError, describeKey } from '../define/workflow-errors.js';
 import { findEffectQuestions } from './stuck-retry.js';

@@ -1,10 +1,10 @@
 // Finds the standing work of a run and of its descendants.
-import { ignoreOutOfReach } from '../../core/records/damaged-data.js';
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { ignoreOutOfReach } from '../../core/formats/damaged-data.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey, WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { describeKey } from '../define/workflow-errors.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
-import { isChildOf } from '../records/left-children.js';
+import { isChildOf } from '../storage/events/left-children.js';
 import { cutAtStart, findCut, type Cut } from './cut.js';
 import type { RerunRequest } from './rerun-request.js';
 import { IN_DOUBT, findOwnWork, type OpenChild, type OwnWork, type StandingWork } from './standing-work.js';

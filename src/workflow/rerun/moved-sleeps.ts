@@ -1,11 +1,11 @@
 // A sleep that a retry or fork starts again keeps the time to which a wake has moved it.
-import { entriesOfKind } from '../../core/records/decoded-entry.js';
+import { entriesOfKind } from '../../core/formats/decoded-entry.js';
 import {
   isCommandEntry,
   type EarlierCommand,
   type JournalEntry,
   type KeptTurn,
-} from '../../core/records/workflow-journal.js';
+} from '../../core/formats/workflow-journal.js';
 import type { RunTurns } from './run-turns.js';
 
 export function withMovedSleeps(

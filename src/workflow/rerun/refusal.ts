@@ -1,6 +1,6 @@
 // Builds the error that refuses a retry or fork. It suggests only the options that would be accepted.
-import { isCommandEntry, type CommandEntry } from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { isCommandEntry, type CommandEntry } from '../../core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { findCut } from './cut.js';
 import { findFailurePoint, selectorOf } from './failure-point.js';
 import { findFamilyWork, type FamilyReader, type FamilyWork } from './family-work.js';

@@ -1,7 +1,7 @@
 // Reads which steps and children of a run a compensation or an operator has undone.
-import type { JournalEntry, RollbackQuestion } from '../../core/records/workflow-journal.js';
+import type { JournalEntry, RollbackQuestion } from '../../core/formats/workflow-journal.js';
 import { readCommandHistories, undoneBy, type CommandHistory } from './earlier-effects.js';
-import { inferUndoneSteps } from './released-turns.js';
+import { inferUndoneSteps } from '../old-formats/released-turns.js';
 import type { RunTurns } from './run-turns.js';
 
 /** Each member holds command numbers. */

@@ -1,7 +1,7 @@
 // Reads what the callers of a run's updates have been told.
-import { hasEnded, noteOf, type UpdateAnswer, type UpdateRequest } from '../../core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
-import { UNFINISHED_UPDATE_ERROR } from '../replay/updates.js';
+import { hasEnded, noteOf, type UpdateAnswer, type UpdateRequest } from '../../core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
+import { UNFINISHED_UPDATE_ERROR } from '../execution/flow/updates.js';
 
 export interface RecordedAnswer {
   readonly answer: UpdateAnswer;

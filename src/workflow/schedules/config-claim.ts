@@ -4,7 +4,7 @@
 // The ticks are suspended while no live worker has the current config.
 import { days, hours, minutes, seconds } from '../../core/base/options.js';
 import { sha256 } from '../../system/sha256.js';
-import type { AnnouncedConfig } from '../records/schedule-configs.js';
+import type { AnnouncedConfig } from '../storage/internal/schedule-configs.js';
 import { applyCommand, type ConfigClaim, type ScheduleState } from './schedule-state.js';
 
 /** How often a worker announces the schedules of its config, and compares them with the store. */

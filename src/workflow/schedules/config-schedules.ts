@@ -2,7 +2,7 @@
 //
 // The worker announces its schedules in each period, and sets those that follow an older or abandoned config.
 import { toError } from '../../core/base/errors.js';
-import { PollingLoop } from '../../core/base/timers.js';
+import { PollingLoop } from '../../core/base/async/timers.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import { CLAIM_PERIOD_MS, claimFor, isNewerClaim, announcedConfigOf } from './config-claim.js';
 import type { ConfiguredSchedule } from './schedule-definitions.js';

@@ -1,6 +1,6 @@
 // A schedule stores the context that plugins supply, such as a tenant, among its search attributes. Workers of every
 // release give those to its runs.
-import type { CreationHooks } from '../../runtime/base/creation-hooks.js';
+import type { CreationHooks } from '../../handlers/base/creation-hooks.js';
 import type { ScheduleOptions } from '../define/schedule-definition.js';
 import type { StoredScheduleOptions } from './schedule-options.js';
 

@@ -1,12 +1,12 @@
 // Validates the `schedules` option of a worker.
 import { ConfigurationError, toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 import { workflowNameOf } from '../define/definition.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { ScheduleDefinition } from '../define/schedule-definition.js';
-import { recordKeyOf } from '../records/record-kinds.js';
+import { recordKeyOf } from '../storage/internal/record-kinds.js';
 import { toStoredScheduleOptions, type StoredScheduleOptions } from './schedule-options.js';
 
 export interface ConfiguredSchedule {

@@ -6,13 +6,13 @@ import { OptionChecker, seconds } from '../../core/base/options.js';
 import { isStringMap } from '../events/event-message.js';
 import { findCronAmbiguity, findTimeZoneAmbiguity } from './ambiguous-timings.js';
 import { createNextTickFunction } from './ticks.js';
-import type { DeclaredFields } from '../../core/records/workflow-journal.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { DeclaredFields } from '../../core/formats/workflow-journal.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import { copyArgument, toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, validateValue, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { CATCH_UP_POLICIES, OVERLAP_POLICIES, type ScheduleOptions } from '../define/schedule-definition.js';
-import { declaredFieldsOf } from '../releases/declared-fields.js';
+import { declaredFieldsOf } from '../rollouts/declared-fields.js';
 
 export interface StoredScheduleOptions extends ScheduleOptions {
   /** The version that accepted the input. Earlier releases do not set it, but keep it with the options. */

@@ -1,8 +1,8 @@
 // Reads and changes the controller of a schedule.
-import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { ControllerSnapshot } from '../records/controller-record.js';
-import type { Controllers } from '../records/controllers.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
+import type { ControllerSnapshot } from '../storage/internal/controller-record.js';
+import type { Controllers } from '../storage/internal/controllers.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { EMPTY_SCHEDULE_STATE, applyCommand, type ScheduleCommand, type ScheduleState } from './schedule-state.js';
 
 export type ScheduleSnapshot = ControllerSnapshot<ScheduleState, ScheduleCommand>;

@@ -1,17 +1,17 @@
 // The controller of one schedule. A workflow's id and its start's event id contain the tick, so repeating a start has no effect.
 import { isPermanentError } from '../../core/base/errors.js';
 import { minutes, seconds } from '../../core/base/options.js';
-import { toRedactedJournalError } from '../../core/records/workflow-journal.js';
+import { toRedactedJournalError } from '../../core/formats/workflow-journal.js';
 import type { LogFields } from '../../ports/logger.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import type { EventMessage } from '../events/event-message.js';
 import { startIdOf } from '../events/run-identity.js';
 import { appendEvent } from '../intake/append-event.js';
 import { storeEvent } from '../intake/event-intake.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
 import { ensureSeedSecret } from '../intake/seed-secret.js';
-import { nextPollAtMs, type Controller, type ControllerResult } from '../records/controller-record.js';
-import { workflowOfRecord } from '../records/record-kinds.js';
+import { nextPollAtMs, type Controller, type ControllerResult } from '../storage/internal/controller-record.js';
+import { workflowOfRecord } from '../storage/internal/record-kinds.js';
 import type { TroubleMonitor } from '../reporting/trouble-monitor.js';
 import {
   CLAIM_GRACE_MS,

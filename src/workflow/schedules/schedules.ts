@@ -1,16 +1,16 @@
 // The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
 import { toError } from '../../core/base/errors.js';
 import { OptionChecker } from '../../core/base/options.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
-import type { CreationHooks } from '../../runtime/base/creation-hooks.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
+import type { CreationHooks } from '../../handlers/base/creation-hooks.js';
 import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { ScheduleOptions } from '../define/schedule-definition.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { describeAttributesLimitViolation } from '../events/event-limits.js';
-import { recordKeyOf, workflowOfRecord } from '../records/record-kinds.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import { recordKeyOf, workflowOfRecord } from '../storage/internal/record-kinds.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { announcedConfigOf } from './config-claim.js';
 import { contextOfCaller, contextOfSchedule, withContext } from './schedule-context.js';
 import { describeSchedule, toStoredScheduleOptions } from './schedule-options.js';

@@ -1,8 +1,8 @@
 // Finds the runs of a schedule that its `overlap` policy counts as busy.
-import { hasEnded } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
-import { recordKeyOf } from '../records/record-kinds.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import { hasEnded } from '../../core/formats/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
+import { recordKeyOf } from '../storage/internal/record-kinds.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { scheduleStateOf, schedulesOf } from './schedule-record.js';
 import { SCHEDULE_ID_SEARCH_ATTRIBUTE, type ScheduleState } from './schedule-state.js';
 

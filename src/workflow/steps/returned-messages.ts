@@ -2,8 +2,8 @@
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { isTopic, type OutgoingMessage } from '../../core/message/topic.js';
 import { isOutcome, outcomeProblem, type Success } from '../../core/outcome/outcome.js';
-import type { OutgoingRow } from '../../ports/workflow-store.js';
-import type { ReturnedResult } from '../replay/step-end.js';
+import type { OutgoingRow } from '../../ports/workflow/workflow-store.js';
+import type { ReturnedResult } from '../execution/step-end.js';
 
 export type EncodeStepMessage = (message: OutgoingMessage, index: number) => Promise<OutgoingRow>;
 

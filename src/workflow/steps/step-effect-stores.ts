@@ -2,20 +2,20 @@
 // use. Calls have a timeout, and their failures are reported as stalls.
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { days, seconds } from '../../core/base/options.js';
-import { Semaphore } from '../../core/base/semaphore.js';
-import { decodeValue, encodeValue, type WorkflowCodec } from '../../core/records/workflow-codec.js';
-import type { RecordedOutcome } from '../../core/records/recorded-outcome.js';
+import { Semaphore } from '../../core/base/async/semaphore.js';
+import { decodeValue, encodeValue, type WorkflowCodec } from '../../core/formats/workflow-codec.js';
+import type { RecordedOutcome } from '../../core/formats/recorded-outcome.js';
 import type { Clock } from '../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../ports/effect-store.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OperationStalls } from '../../ports/operation-stalls.js';
 import { databaseOf } from '../../ports/store-database.js';
-import type { OutgoingRow } from '../../ports/workflow-store.js';
+import type { OutgoingRow } from '../../ports/workflow/workflow-store.js';
 import { sharesWriteLock } from '../../ports/write-lock.js';
-import type { TimedCalls } from '../../runtime/base/timed-calls.js';
-import { rollBackIfStarted } from '../../runtime/effects/effects.js';
-import { startPurgingExpiredKeys } from '../../runtime/effects/expired-key-purger.js';
-import type { TransactionMonitor } from '../../runtime/effects/transaction-monitor.js';
+import type { TimedCalls } from '../../handlers/base/timed-calls.js';
+import { rollBackIfStarted } from '../../handlers/effects/effects.js';
+import { startPurgingExpiredKeys } from '../../handlers/effects/expired-key-purger.js';
+import type { TransactionMonitor } from '../../handlers/effects/transaction-monitor.js';
 import type { StoredChunk } from '../events/stream-items.js';
 
 /** A record must outlast a pause or an outage of the workers, however short `retentionMs` is. */

@@ -3,12 +3,12 @@
 // dependency.
 import { hours, minutes } from '../../core/base/options.js';
 import { MIN_OUTAGE_PROBE_DELAY_MS, outageProbeDelayMs } from '../../core/outcome/settlement.js';
-import type { JournalEntry } from '../../core/records/workflow-journal.js';
+import type { JournalEntry } from '../../core/formats/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import { describeCommand } from '../replay/command.js';
-import type { StepCommand } from '../replay/commands/step.js';
-import { MAX_OUTAGE_MS } from '../replay/step-retries.js';
+import { describeCommand } from '../execution/command.js';
+import type { StepCommand } from '../execution/commands/step.js';
+import { MAX_OUTAGE_MS } from '../execution/step-retries.js';
 
 /** A waiting run checks less often the longer the outage lasts, because each check costs a write. */
 const CHECK_DELAY_RATIO = 1 / 10;

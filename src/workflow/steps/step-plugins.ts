@@ -6,8 +6,8 @@ import { poison } from '../../core/outcome/outcome.js';
 import type { StepCall } from '../../ports/plugin.js';
 import type { RunningStep } from '../define/step-options.js';
 import { fromStoredValue } from '../define/plain-value.js';
-import type { Command } from '../replay/command.js';
-import type { Execution } from '../replay/execution.js';
+import type { Command } from '../execution/command.js';
+import type { Execution } from '../execution/execution.js';
 
 export type StepFunction = (context: RunningStep) => unknown;
 /** From the test kit. Unless it replaces the step's function, it only watches it, and the step keeps its transaction. */

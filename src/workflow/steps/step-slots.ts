@@ -1,7 +1,7 @@
 // Limits the local steps that run on a worker. Each active workflow may always run one, so that a fan-out cannot stop
 // the others. The default limit gives way when no step ends, because steps may be waiting for each other.
 import { seconds } from '../../core/base/options.js';
-import { Alarm, type Timers } from '../../core/base/timers.js';
+import { Alarm, type Timers } from '../../core/base/async/timers.js';
 
 const DEFAULT_LIMIT = 1_000;
 /** The default limit doubles each time that no waiting step could start for this long. */

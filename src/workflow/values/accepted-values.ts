@@ -1,8 +1,8 @@
 // A value can wait for hours between its arrival and its use. If its schema rejects it by then, because of a deploy or a
 // check against the clock, the code receives the output that the schema had on arrival.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Acceptance } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { Acceptance } from '../../core/formats/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { validateStoredValue, type DeclaredWorkflow, type ValidationResult } from '../define/runnable-workflow.js';
 import { parseOnce, readParsed, type ParseResult } from './parsed-values.js';
 

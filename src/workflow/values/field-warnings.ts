@@ -1,6 +1,6 @@
 // Warns about a field of a workflow's values once for each definition, however many runs have that field.
 import type { Logger } from '../../ports/logger.js';
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 
 export const STRIPPED_FIELD_WARNING =

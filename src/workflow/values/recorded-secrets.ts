@@ -2,7 +2,7 @@
 // certain sign of being a service, so the result is only good for a warning.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { fieldPath } from '../../core/base/field-path.js';
-import type { ParsedValue } from '../../core/records/workflow-journal.js';
+import type { ParsedValue } from '../../core/formats/workflow-journal.js';
 import { isCredentialName } from './application-objects.js';
 import { fieldsOfSchema, type FieldTree } from './schema-shape.js';
 import { isContainer, partOf, valueAt } from './value-paths.js';

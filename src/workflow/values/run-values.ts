@@ -1,7 +1,7 @@
 // The values of `flow.random` and `flow.uuid`. Each is a SHA-256 hash of the run's identity, the turn, and the number of
 // values that the turn has drawn.
-import type { KeptTurn } from '../../core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../ports/workflow-store.js';
+import type { KeptTurn } from '../../core/formats/workflow-journal.js';
+import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { sha256 } from '../../system/sha256.js';
 import { formatUuid } from './seeded-values.js';
 

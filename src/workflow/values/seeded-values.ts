@@ -1,5 +1,5 @@
 // Cheap pseudo-random numbers from a seed. They have only 32 bits of state, so they are not suitable as ids.
-import type { RunOrigin } from '../../core/records/workflow-journal.js';
+import type { RunOrigin } from '../../core/formats/workflow-journal.js';
 
 export class SeededRandomValues {
   readonly #seed: string;

@@ -1,6 +1,6 @@
 // Decides which queued workflow runs next. Workflow types share `concurrency`, and each has a small reserve beyond it,
 // so that slow steps of one type cannot stall the others.
-import type { WorkflowKey } from '../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 
 const CONCURRENCY_SHARE_RESERVED_PER_TYPE = 0.1;
 /** Shorter activations are not worth the broker round trip that passes them to another worker. */

@@ -1,12 +1,12 @@
 // Takes a stored run as far as a worker would, without performing a command or writing anything.
-import { hasEnded, type JournalEntry } from '../../core/records/workflow-journal.js';
+import { hasEnded, type JournalEntry } from '../../core/formats/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
-import { applyStateChange } from '../../ports/workflow-state.js';
-import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { applyStateChange } from '../../ports/workflow/workflow-state.js';
+import type { WorkflowRecord, WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
-import { adaptToChangedCode } from '../replay/changed-code.js';
-import { Execution, type ExecutionDependencies } from '../replay/execution.js';
-import { annotate } from '../replay/new-entries.js';
+import { adaptToChangedCode } from '../execution/changed-code.js';
+import { Execution, type ExecutionDependencies } from '../execution/execution.js';
+import { annotate } from '../execution/new-entries.js';
 import { ConditionsFirst } from './inbox/conditions-first.js';
 import { Inbox, type AppliedItem } from './inbox/inbox.js';
 import { inputBeforeStart, takeNextInput } from './inbox/next-input.js';

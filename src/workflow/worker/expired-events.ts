@@ -1,14 +1,14 @@
 // Empties the store of expired early events. A signal or cancellation is deleted only after it is on its event topic,
 // where `intake/expired-events.ts` makes it a dead letter. Each service does this for its own workflow types.
 import type { MessageProperties } from '../../core/message/properties.js';
-import { decodeValue, isUnreadableData, type WorkflowCodec } from '../../core/records/workflow-codec.js';
-import type { ExpiredSignal } from '../../ports/workflow-store.js';
+import { decodeValue, isUnreadableData, type WorkflowCodec } from '../../core/formats/workflow-codec.js';
+import type { ExpiredSignal } from '../../ports/workflow/workflow-store.js';
 import type { EventMessage } from '../events/event-message.js';
-import { toExpiredEvent } from '../intake/expired-events.js';
+import { toExpiredEvent } from '../triggers/expired-events.js';
 import type { IntakeDependencies } from '../intake/intake-dependencies.js';
-import { EXPIRED_ANSWER_WARNING } from '../records/callback-keys.js';
-import { isInternalRecord, recordKindOf, workflowOfRecord } from '../records/record-kinds.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import { EXPIRED_ANSWER_WARNING } from '../storage/internal/callback-keys.js';
+import { isInternalRecord, recordKindOf, workflowOfRecord } from '../storage/internal/record-kinds.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 
 const LOST_EVENT_WARNING =
   'workflow event expired unread, and cannot become a dead letter; send it again if it is still needed';

@@ -1,9 +1,9 @@
 // Deletes the chunks of an unfinished workflow's earlier runs. A run's chunks go together, once the last of them has
 // expired. The newest batch of a workflow stays, because it holds the position of the readers that have caught up.
-import { WORKFLOW_STATUSES, hasEnded } from '../../core/records/workflow-journal.js';
-import type { StoredStreamBatch, WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import { WORKFLOW_STATUSES, hasEnded } from '../../core/formats/workflow-journal.js';
+import type { StoredStreamBatch, WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import { startIdOf } from '../events/run-identity.js';
-import type { Streams } from '../records/streams.js';
+import type { Streams } from '../storage/runs/streams.js';
 import type { RetentionPass } from './retention.js';
 
 /** A large backlog takes several statements, which stay within the store's timeouts. */

@@ -2,20 +2,20 @@
 //
 // Neither the replay nor the answer can be cached. A handler may change the state or read an outside value unnoticed.
 import { PulseworkError, toError } from '../../core/base/errors.js';
-import { endsWithin } from '../../core/base/waits.js';
-import type { WorkflowSnapshot } from '../../ports/workflow-store.js';
+import { endsWithin } from '../../core/base/async/waits.js';
+import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
 import { parseQueryResult, queryError, type QueryCall } from '../client/query-call.js';
 import { normalizeQuerySchemas } from '../define/decorated-methods.js';
 import { toStoredValue } from '../define/plain-value.js';
 import { validateStoredValue, type DeclaredWorkflow, type RunnableWorkflow } from '../define/runnable-workflow.js';
 import { WorkflowError, describeKey, replayDivergedError, workflowNotFoundError } from '../define/workflow-errors.js';
-import { isBlockedForCrashes } from '../records/crash-counts.js';
-import { retryHoldOf } from '../records/held-retries.js';
-import type { QueryRequest } from '../records/queries.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
-import { findMissingUpdate } from '../releases/added-updates.js';
-import { findMissingForReplay, type HandoverDependencies } from '../releases/handover.js';
-import type { Execution } from '../replay/execution.js';
+import { isBlockedForCrashes } from '../storage/runs/crash-counts.js';
+import { retryHoldOf } from '../storage/runs/held-retries.js';
+import type { QueryRequest } from '../storage/internal/queries.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
+import { findMissingUpdate } from '../rollouts/added-updates.js';
+import { findMissingForReplay, type HandoverDependencies } from '../rollouts/handover.js';
+import type { Execution } from '../execution/execution.js';
 import { applyEventsToNextRun, applyPendingEvents, replaySnapshot, type DryRunDependencies } from './dry-replay.js';
 
 export type QueryDependencies = HandoverDependencies & DryRunDependencies & { readonly records: WorkflowRecords };

@@ -3,17 +3,17 @@
 import { toError } from '../../core/base/errors.js';
 import { minutes } from '../../core/base/options.js';
 import { isNewerJournalText } from '../../core/base/released-texts.js';
-import { JOURNAL_FORMAT_VERSION } from '../../core/records/workflow-journal.js';
+import { JOURNAL_FORMAT_VERSION } from '../../core/formats/workflow-journal.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { StallReporter, RuntimeStall } from '../../ports/operation-stall-tracker.js';
 import { OperationStalls } from '../../ports/operation-stalls.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 import { describeKey } from '../define/workflow-errors.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
-import { retryHoldOf } from '../records/held-retries.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import { retryHoldOf } from '../storage/runs/held-retries.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 
 const PAGE_SIZE = 100;
 /** A workflow that stays due for this long probably has no worker. */

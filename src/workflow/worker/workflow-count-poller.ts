@@ -3,7 +3,7 @@ import { toError } from '../../core/base/errors.js';
 import { seconds } from '../../core/base/options.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
-import type { WorkflowRecords } from '../records/workflow-records.js';
+import type { WorkflowRecords } from '../storage/workflow-records.js';
 import type { WorkflowTelemetry } from '../reporting/workflow-telemetry.js';
 
 /** Often enough for a gauge: metrics are collected every 15 to 60 seconds. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
-import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../../src/pulsar/broker/embedded-broker.js';
 import { transactionKey } from '../../../src/core/message/transaction-id.js';
 import type { MetadataStore } from '../../../src/ports/metadata-store.js';
 import { sqliteStore } from '../../../src/sqlite.js';

@@ -4,7 +4,7 @@ import { SCALE_OPERATIONS } from './scale-operations.js';
 import type { OperationSteps } from './step-growth.js';
 import { StepCounter } from './step-counter.js';
 
-const counter = new StepCounter((path) => path.startsWith('src/broker/') || path.startsWith('src/core/'));
+const counter = new StepCounter((path) => path.startsWith('src/pulsar/broker/') || path.startsWith('src/core/'));
 const sizes = process.argv.slice(2).map(Number);
 const results: OperationSteps[] = [];
 for (const operation of SCALE_OPERATIONS) {

@@ -1,7 +1,7 @@
 // An embedded broker with a given number of messages, and clients that track the ids of their unacknowledged messages.
-import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
-import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
-import { EmbeddedBroker, type EmbeddedBrokerOptions } from '../../../src/broker/embedded-broker.js';
+import type { ConsumerSink, DeliveredEntry } from '../../../src/pulsar/broker/dispatch/broker-consumer.js';
+import type { ConsumerHandle } from '../../../src/pulsar/broker/clients/consumer-handle.js';
+import { EmbeddedBroker, type EmbeddedBrokerOptions } from '../../../src/pulsar/broker/embedded-broker.js';
 import type { EncodedMessage } from '../../../src/core/message/message.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';

@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { systemClock } from 'pulsework';
 import { EmbeddedBroker } from 'pulsework/embedded';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { documentSamples } from '../../architecture/markdown.js';
 import { env, run } from '../../consumer/consumer-lab.js';
 import { PostgresServer } from '../../support/servers/postgres/postgres-server.js';

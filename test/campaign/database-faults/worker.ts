@@ -34,7 +34,7 @@ const BROKER_DETOUR = `data:text/javascript,${encodeURIComponent(`
 export async function buildWorker(outdir: string, packageFolder: string | undefined): Promise<readonly string[]> {
   const config = fileURLToPath(new URL('worker-config.ts', import.meta.url));
   await build({
-    entryPoints: { config, ...(packageFolder === undefined && { bin: join(ROOT, 'src/cli/bin.ts') }) },
+    entryPoints: { config, ...(packageFolder === undefined && { bin: join(ROOT, 'src/tools/cli/bin.ts') }) },
     outdir,
     outExtension: { '.js': '.mjs' },
     bundle: true,

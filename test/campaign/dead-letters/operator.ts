@@ -1,6 +1,6 @@
 // One operator process: a `pulsework dead-letters` command, a bare reader, or a paced redrive that expects to be killed.
 import { openSync, writeSync } from 'node:fs';
-import { addDeadLettersCommand } from '../../../src/cli/commands/dead-letters.js';
+import { addDeadLettersCommand } from '../../../src/tools/cli/commands/dead-letters.js';
 import { consoleLogger, defineHandler, success } from '../../../src/index.js';
 import { DeadLetters, type RedriveOptions } from '../../../src/operations.js';
 import { wire } from '../../../src/wire.js';

@@ -13,7 +13,7 @@ import {
   type RunningStep,
 } from 'pulsework/workflow';
 import { z } from 'zod';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import type { EffectStore } from '../../../src/ports/effect-store.js';
 import { Ledger, type Request } from './ledger.js';
 import { stepsOf, type Block, type Runs, type Statement, type Step } from './program.js';

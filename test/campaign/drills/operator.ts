@@ -68,7 +68,7 @@ export class Operator {
     const env = { ...process.env, ...addressesOf(cluster), ...shop };
     let started = 0;
     this.#workers = Array.from({ length: WORKERS }, () => {
-      const worker = spawn(process.execPath, ['--import', 'tsx', 'src/cli/bin.ts', 'run', '--no-health'], {
+      const worker = spawn(process.execPath, ['--import', 'tsx', 'src/tools/cli/bin.ts', 'run', '--no-health'], {
         cwd: ROOT,
         env,
       });

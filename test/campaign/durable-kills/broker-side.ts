@@ -2,9 +2,9 @@
 // payload, because their ids differ.
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { EncodedMessage } from '../../../src/core/message/message.js';
-import type { DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
-import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
-import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
+import type { DeliveredEntry } from '../../../src/pulsar/broker/dispatch/broker-consumer.js';
+import type { ConsumerHandle } from '../../../src/pulsar/broker/clients/consumer-handle.js';
+import { EmbeddedBroker } from '../../../src/pulsar/broker/embedded-broker.js';
 import type { DurableBrokerStore } from '../../../src/ports/broker-store.js';
 import { settlePromises, type FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { memoryMetadataStore } from '../../../src/embedded.js';

@@ -4,7 +4,7 @@ import { textCodec, type Codec } from 'pulsework';
 import { avroCodec, avroFormat } from 'pulsework/avro';
 import { protobufFormat, protobufNativeCodec } from 'pulsework/protobuf';
 import * as schemas from 'pulsework/schemas';
-import { withUnionsOf } from '../../../src/operations/installed-codec.js';
+import { withUnionsOf } from '../../../src/schemas/installed-codec.js';
 import { scattered } from '../../support/seeded.js';
 import type { Campaign } from '../campaign.js';
 import { asWritten, findChange, show, toJavaScript, toJsonText, type Tolerance } from './compare.js';

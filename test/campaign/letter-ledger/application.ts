@@ -5,7 +5,7 @@ import { Runtime, consoleLogger, defineHandler, poison, success, systemClock, to
 import { EmbeddedBroker } from 'pulsework/embedded';
 import type { PulseworkConfig } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
-import { serveBroker, type BrokerServer } from '../../../src/dev-server/broker-server.js';
+import { serveBroker, type BrokerServer } from '../../../src/pulsar/server/broker-server.js';
 import { runCli, type CliResult } from '../../support/fixtures/run-cli.js';
 
 const WAIT_LIMIT_MS = 20_000;

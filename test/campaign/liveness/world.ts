@@ -1,5 +1,5 @@
 // The workers, jobs and faults of one liveness run, on the embedded broker in virtual time.
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import {
   Runtime,

@@ -1,5 +1,5 @@
 // `load-balance`: handler speed, message size and the number of workers change during a run, in virtual time.
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
 import {
   Runtime,

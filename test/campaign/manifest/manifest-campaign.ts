@@ -1,6 +1,6 @@
 // `manifest`: two releases of the manifest that `pulsework init` writes, in a namespace at the `restricted` level.
-import { NPM } from '../../../src/cli/package-managers.js';
-import { deploymentFiles } from '../../../src/cli/templates/deployment.js';
+import { NPM } from '../../../src/tools/cli/package-managers.js';
+import { deploymentFiles } from '../../../src/tools/cli/templates/deployment.js';
 import type { Campaign } from '../campaign.js';
 import { ApiServer, missingPrograms } from './api-server.js';
 

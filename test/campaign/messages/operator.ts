@@ -1,7 +1,7 @@
 // One operator process: runs `pulsework find` or `pulsework replay`, and prints the result and its peak memory.
 import { writeSync } from 'node:fs';
-import { addFindCommand } from '../../../src/cli/commands/find.js';
-import { addReplayCommand } from '../../../src/cli/commands/replay.js';
+import { addFindCommand } from '../../../src/tools/cli/commands/find.js';
+import { addReplayCommand } from '../../../src/tools/cli/commands/replay.js';
 import { defineHandler, success, topic } from '../../../src/index.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 

@@ -21,13 +21,13 @@ function onServer(project: string, ...paths: string[]): Suite {
 
 /** By the start of a source file's path. The first match counts. */
 const NEAREST: Readonly<Record<string, Suite>> = {
-  'src/operations/rehearse/': onNode('operations/rehearse'),
-  'src/operations/': onNode('operations', 'cli'),
-  'src/cli/': onNode('cli'),
-  'src/dashboard/': onNode('dashboard'),
-  'src/lint/': onNode('unit/lint'),
+  'src/tools/operations/rehearse/': onNode('operations/rehearse'),
+  'src/tools/operations/': onNode('operations', 'cli'),
+  'src/tools/cli/': onNode('cli'),
+  'src/tools/dashboard/': onNode('dashboard'),
+  'src/workflow/lint/': onNode('unit/lint'),
   'src/workflow/': onNode('workflow', 'unit/workflow'),
-  'src/runtime/': onNode('handlers', 'unit/runtime'),
+  'src/handlers/': onNode('handlers', 'unit/runtime'),
   'src/stores/': onNode('stores', 'unit/stores', 'workflow/store'),
   'src/transports/': onNode('transports', 'unit/transports'),
   'src/testing/': onNode('testing', 'unit/testing', 'workflow/test-kit'),
@@ -39,10 +39,10 @@ const TABLE_POLICIES = onServer('integration', 'test/handlers/topics/table');
 
 const ON_SERVERS: Readonly<Record<string, Suite>> = {
   'src/stores/postgres/': onServer('postgres', 'test/'),
-  'src/operations/doctor/': TABLE_POLICIES,
-  'src/operations/provision/': TABLE_POLICIES,
-  'src/transports/wire/': onServer('integration', 'test/transports/wire/', 'test/conformance/wire.'),
-  'src/transports/pulsar/': onServer('integration', 'test/transports/pulsar-client/', 'test/conformance/pulsar.'),
+  'src/tools/operations/doctor/': TABLE_POLICIES,
+  'src/tools/operations/provision/': TABLE_POLICIES,
+  'src/pulsar/client/': onServer('integration', 'test/transports/wire/', 'test/conformance/wire.'),
+  'src/pulsar/official/': onServer('integration', 'test/transports/pulsar-client/', 'test/conformance/pulsar.'),
 };
 
 function firstMatch(suites: Readonly<Record<string, Suite>>, path: string): Suite | undefined {

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
-import { readManifest } from '../../../src/cli/manifest.js';
+import { readManifest } from '../../../src/tools/cli/manifest.js';
 import { repositoryFiles } from '../../architecture/source-files.js';
 import { TIMEOUT_MS, env, pack } from '../../consumer/consumer-lab.js';
 import { ROOT } from '../../support/repository-root.js';

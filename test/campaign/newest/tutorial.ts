@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readManifest } from '../../../src/cli/manifest.js';
+import { readManifest } from '../../../src/tools/cli/manifest.js';
 import { textOf } from '../../architecture/source-files.js';
 import { ROOT } from '../../support/repository-root.js';
 import type { NewestLab } from './newest-lab.js';

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { systemClock } from 'pulsework';
 import { wire } from 'pulsework/wire';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { ROOT } from '../../support/repository-root.js';
 import { startCli } from '../../support/fixtures/run-cli.js';
 import { buildConfig, deployedName, has, type Application, type Text } from './application.js';
@@ -154,7 +154,7 @@ export const throughProcesses: EntryPoint = async (given) => {
   mkdirSync(cache, { recursive: true });
   const cwd = mkdtempSync(join(cache, 'pulsework-pairs-'));
   await build({
-    entryPoints: { bin: 'src/cli/bin.ts', 'pulsework.config': 'test/campaign/option-pairs/pulsework.config.ts' },
+    entryPoints: { bin: 'src/tools/cli/bin.ts', 'pulsework.config': 'test/campaign/option-pairs/pulsework.config.ts' },
     absWorkingDir: ROOT,
     outdir: cwd,
     outExtension: { '.js': '.mjs' },

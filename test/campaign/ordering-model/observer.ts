@@ -1,7 +1,7 @@
 // Observes each message's position, attempts, dead letters and acknowledgement from outside the runtime, and reports
 // violations of the rules in `ordering-model.ts`.
-import type { AcknowledgementRecord, BrokerStore, EntryAddress } from '../../../src/broker/log/broker-store.js';
-import type { Entry } from '../../../src/broker/log/entry.js';
+import type { AcknowledgementRecord, BrokerStore, EntryAddress } from '../../../src/pulsar/broker/log/broker-store.js';
+import type { Entry } from '../../../src/pulsar/broker/log/entry.js';
 import type { Ending, Job } from './program.js';
 
 /** One run of a handler that has not ended. */

@@ -1,6 +1,6 @@
 // The deduplicating brokers that `publishes` runs against, each behind a faulty proxy.
 import { randomUUID } from 'node:crypto';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { EmbeddedBroker, memoryMetadataStore } from '../../../src/embedded.js';
 import { systemClock } from '../../../src/index.js';
 import { WireServer } from '../../support/fakes/wire-server.js';

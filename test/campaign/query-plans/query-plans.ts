@@ -1,7 +1,7 @@
 // Runs the recurring operations of the PostgreSQL stores on large tables. The server's auto_explain module reports how
 // many rows each statement read.
 import pg from 'pg';
-import { PENDING_ROW_COUNT_LIMIT } from '../../../src/core/records/outbox-record.js';
+import { PENDING_ROW_COUNT_LIMIT } from '../../../src/core/formats/outbox-record.js';
 import { postgresOutbox } from '../../../src/postgres.js';
 import { nodesOf, openExplainingPool, summarizeSql, type Plan } from './explaining-pool.js';
 import type { Workload } from './workloads.js';

@@ -1,7 +1,7 @@
 // Runs the recurring operations of the SQLite stores on large tables. The `sqlite_stmt` table of libsql reports how many
 // virtual machine steps each statement took, which grows with the rows that it read.
 import Database from 'libsql';
-import { PENDING_ROW_COUNT_LIMIT } from '../../../src/core/records/outbox-record.js';
+import { PENDING_ROW_COUNT_LIMIT } from '../../../src/core/formats/outbox-record.js';
 import { sqliteIdempotencyStore, sqliteOutbox, sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { REJECTED_KEYS, runOutboxCalls, runRejectedPolls, runWorkflowCalls } from './workloads.js';
 

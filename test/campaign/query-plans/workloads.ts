@@ -6,7 +6,7 @@ import {
   type PostgresPool,
 } from '../../../src/postgres.js';
 import type { OutboxStore } from '../../../src/ports/outbox-store.js';
-import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import {
   IdempotencyStatements,
   type RunStatement,

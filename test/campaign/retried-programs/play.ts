@@ -3,8 +3,8 @@
 import { consoleLogger, hours, minutes, seconds, type PulseworkError } from 'pulsework';
 import { testWorkflow } from 'pulsework/testing';
 import type { RetryWorkflowOptions, WorkflowRecord } from 'pulsework/workflow';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
-import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
+import { hasEnded } from '../../../src/core/formats/workflow-journal.js';
+import { stuckStepsOf, type StuckStep } from '../../../src/workflow/storage/runs/stuck-commands.js';
 import { scattered } from '../../support/seeded.js';
 import { statementsOf, type Program } from './program.js';
 import { Provider } from './provider.js';

@@ -1,6 +1,6 @@
 // Compares the charges of cancelled remote steps with their histories and with the warnings of the workers.
 import type pg from 'pg';
-import { entriesOfKind } from '../../../src/core/records/decoded-entry.js';
+import { entriesOfKind } from '../../../src/core/formats/decoded-entry.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { GAVE_UP, type Place } from './workload.js';
 

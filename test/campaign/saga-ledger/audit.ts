@@ -1,6 +1,6 @@
 // Compares the ledger with the outcomes of the runs. It reads no history.
 import type { WorkflowRecord } from 'pulsework/workflow';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import { hasEnded } from '../../../src/core/formats/workflow-journal.js';
 import type { Ledger, Payment, Violation } from './ledger.js';
 import type { EffectIds, SagaInput } from './workflows.js';
 

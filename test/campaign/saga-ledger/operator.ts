@@ -1,6 +1,6 @@
 // A truthful operator. It looks up only what a stuck run names, and gives any answer that the ledger bears out.
 import type { WorkflowClient, WorkflowRecord } from 'pulsework/workflow';
-import { stuckStepsOf, type StuckStep } from '../../../src/workflow/records/stuck-commands.js';
+import { stuckStepsOf, type StuckStep } from '../../../src/workflow/storage/runs/stuck-commands.js';
 import { scattered } from '../../support/seeded.js';
 import { isAccepted } from '../refused-retries.js';
 import { effectsLeftBy } from './audit.js';

@@ -2,8 +2,8 @@
 import { hours, minutes } from 'pulsework';
 import { replayHistory } from 'pulsework/testing';
 import type { WorkflowClient, WorkflowHistory, WorkflowRecord } from 'pulsework/workflow';
-import { sleep } from '../../../src/core/base/waits.js';
-import { JOURNAL_FORMAT_VERSION, hasEnded, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
+import { JOURNAL_FORMAT_VERSION, hasEnded, type JournalEntry } from '../../../src/core/formats/workflow-journal.js';
 import { current, type Release } from '../../support/workflow/two-releases.js';
 import { ignoreRefusalAfterTimeout } from '../refused-cancellations.js';
 import { judgePayments, orderIdOf, runsThatWaitUnseen, violationsOf, type Verdict } from './audit.js';

@@ -1,6 +1,6 @@
 // An unreliable provider outside the product. It deduplicates by key, and writes each effect to its ledger.
 import type { Clock } from 'pulsework';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { Ledger } from './ledger.js';
 import type { Answers, Order, Outage } from './story.js';
 

@@ -1,6 +1,6 @@
 // Compares the provider's charges with what an operator can see of the runs.
-import { isCommandEntry, readRunOrigin } from '../../../src/core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../../src/ports/workflow-store.js';
+import { isCommandEntry, readRunOrigin } from '../../../src/core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../../src/ports/workflow/workflow-store.js';
 import type { Charge, Payment } from './provider.js';
 
 export interface ObservedRun extends Pick<WorkflowSnapshot, 'record' | 'journal'> {

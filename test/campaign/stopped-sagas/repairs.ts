@@ -2,11 +2,11 @@
 import { PulseworkError, Runtime, consoleLogger } from 'pulsework';
 import type { TestFleet } from 'pulsework/testing';
 import { WorkflowClient, type WorkflowStore } from 'pulsework/workflow';
-import { sleep } from '../../../src/core/base/waits.js';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
-import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
+import { hasEnded } from '../../../src/core/formats/workflow-journal.js';
+import { performBulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 
 export const repairCounts = { bulkRetries: 0, leftOut: 0, terminatedChildren: 0 };

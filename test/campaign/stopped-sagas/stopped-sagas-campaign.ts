@@ -3,8 +3,8 @@
 import { PulseworkError, minutes, seconds } from 'pulsework';
 import { testFleet, type TestFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowClient } from 'pulsework/workflow';
-import { sleep } from '../../../src/core/base/waits.js';
-import { hasEnded, readRunOrigin } from '../../../src/core/records/workflow-journal.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
+import { hasEnded, readRunOrigin } from '../../../src/core/formats/workflow-journal.js';
 import { workflowTimeline } from '../../../src/workflow/client/timeline.js';
 import { seeded } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';

@@ -1,12 +1,12 @@
 // Deliberate broker bugs that the transaction model must detect, each with the rules that should report it.
-import { SharedDispatcher } from '../../../src/broker/dispatch/shared-dispatcher.js';
-import { TopicLog } from '../../../src/broker/log/topic-log.js';
-import { TopicSubscription } from '../../../src/broker/topics/topic-subscription.js';
-import { TransactionBufferRecords } from '../../../src/broker/transactions/transaction-buffer-records.js';
-import { PendingAcks } from '../../../src/broker/transactions/pending-acks.js';
-import { PendingAckTracker } from '../../../src/broker/transactions/pending-ack-tracker.js';
-import { TransactionBuffer } from '../../../src/broker/transactions/transaction-buffer.js';
-import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
+import { SharedDispatcher } from '../../../src/pulsar/broker/dispatch/shared-dispatcher.js';
+import { TopicLog } from '../../../src/pulsar/broker/log/topic-log.js';
+import { TopicSubscription } from '../../../src/pulsar/broker/topics/topic-subscription.js';
+import { TransactionBufferRecords } from '../../../src/pulsar/broker/transactions/transaction-buffer-records.js';
+import { PendingAcks } from '../../../src/pulsar/broker/transactions/pending-acks.js';
+import { PendingAckTracker } from '../../../src/pulsar/broker/transactions/pending-ack-tracker.js';
+import { TransactionBuffer } from '../../../src/pulsar/broker/transactions/transaction-buffer.js';
+import { TxnMetadataStore } from '../../../src/pulsar/broker/transactions/txn-metadata-store.js';
 import type { Rule } from './observer.js';
 
 export interface Breakage {

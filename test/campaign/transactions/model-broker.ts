@@ -1,12 +1,12 @@
 // The broker and its clients from one start to the next crash. It starts from the data that earlier instances stored.
-import { metadataPendingAckLogs } from '../../../src/broker/transactions/pending-ack-log.js';
-import { LoggedPendingAckStore } from '../../../src/broker/transactions/logged-pending-ack-store.js';
-import { MetadataPendingAckStore } from '../../../src/broker/transactions/metadata-pending-ack-store.js';
-import type { PendingAckStoreProvider } from '../../../src/broker/transactions/pending-ack-store.js';
-import { TxnParticipantAckStore } from '../../../src/broker/transactions/txn-participant-ack-store.js';
-import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
-import type { BrokerTransactions } from '../../../src/broker/transactions/broker-transactions.js';
-import type { ProducerHandle } from '../../../src/broker/clients/producer-handle.js';
+import { metadataPendingAckLogs } from '../../../src/pulsar/broker/transactions/pending-ack-log.js';
+import { LoggedPendingAckStore } from '../../../src/pulsar/broker/transactions/logged-pending-ack-store.js';
+import { MetadataPendingAckStore } from '../../../src/pulsar/broker/transactions/metadata-pending-ack-store.js';
+import type { PendingAckStoreProvider } from '../../../src/pulsar/broker/transactions/pending-ack-store.js';
+import { TxnParticipantAckStore } from '../../../src/pulsar/broker/transactions/txn-participant-ack-store.js';
+import { TxnMetadataStore } from '../../../src/pulsar/broker/transactions/txn-metadata-store.js';
+import type { BrokerTransactions } from '../../../src/pulsar/broker/transactions/broker-transactions.js';
+import type { ProducerHandle } from '../../../src/pulsar/broker/clients/producer-handle.js';
 import { EmbeddedBroker } from '../../../src/embedded.js';
 import type { MetadataStore } from '../../../src/ports/metadata-store.js';
 import type { FakeClock } from '../../../src/testing.js';

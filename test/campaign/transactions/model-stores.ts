@@ -1,7 +1,7 @@
 // Wraps the persistent stores for one broker instance. It injects faults, drops notifications and reports writes to the
 // observer.
-import type { FinalState } from '../../../src/broker/transactions/txn-paths.js';
-import type { TxnHeader } from '../../../src/broker/transactions/txn-records.js';
+import type { FinalState } from '../../../src/pulsar/broker/transactions/txn-paths.js';
+import type { TxnHeader } from '../../../src/pulsar/broker/transactions/txn-records.js';
 import type {
   AcknowledgementRecord,
   BrokerChange,

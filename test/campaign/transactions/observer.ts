@@ -1,6 +1,6 @@
 // Observes requests, responses, stored data and deliveries from outside the broker, and reports violations of the rules
 // in `transaction-model.ts`.
-import type { FinalState } from '../../../src/broker/transactions/txn-paths.js';
+import type { FinalState } from '../../../src/pulsar/broker/transactions/txn-paths.js';
 import type { EntryAddress, StoredEntry } from '../../../src/ports/broker-store.js';
 import type { DiskWatcher } from './model-stores.js';
 

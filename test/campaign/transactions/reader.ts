@@ -1,6 +1,6 @@
 // A consumer that tracks its unacknowledged messages and reports each delivery to the observer.
-import type { ConsumerSink, DeliveredEntry } from '../../../src/broker/dispatch/broker-consumer.js';
-import type { ConsumerHandle } from '../../../src/broker/clients/consumer-handle.js';
+import type { ConsumerSink, DeliveredEntry } from '../../../src/pulsar/broker/dispatch/broker-consumer.js';
+import type { ConsumerHandle } from '../../../src/pulsar/broker/clients/consumer-handle.js';
 import type { EmbeddedBroker } from '../../../src/embedded.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionType } from '../../../src/core/message/subscription-spec.js';

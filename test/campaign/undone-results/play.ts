@@ -1,6 +1,6 @@
 // Plays a program: the generated actions, and then the repairs that the manual gives, until the order completes.
 import type { WorkflowClient, WorkflowStore, Workflows } from 'pulsework/workflow';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import { hasEnded } from '../../../src/core/formats/workflow-journal.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { Ledger } from './ledger.js';
 import { LONG_PAUSE_MS, type Action, type Program } from './program.js';

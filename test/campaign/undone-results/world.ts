@@ -3,7 +3,7 @@ import { consoleLogger, type Runtime, type WorkflowCodec } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import type { WorkflowStore } from 'pulsework/workflow';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { CrashableClock } from '../../../src/testing/faults/crashable-clock.js';
 import { scattered } from '../../support/seeded.js';
 import type { Build } from './workflows.js';

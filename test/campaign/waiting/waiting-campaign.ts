@@ -1,6 +1,6 @@
 // `waiting`: the shipped alert rules, twenty times as fast, in a Prometheus that scrapes workers on Pulsar and PostgreSQL.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ALERT_RULES } from '../../../src/cli/templates/alert-rules.js';
+import { ALERT_RULES } from '../../../src/tools/cli/templates/alert-rules.js';
 import { hours, minutes, seconds } from '../../../src/index.js';
 import { Prometheus, prometheusMissing } from '../../support/servers/prometheus.js';
 import { freePorts } from '../../support/servers/real-pulsar/free-ports.js';

@@ -1,8 +1,8 @@
 // The invariants of a finished run. They use only outside evidence: the ledger, the messages and the writes that the
 // store accepted.
 import { isDeepStrictEqual } from 'node:util';
-import { hasEnded, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../../src/ports/workflow-store.js';
+import { hasEnded, type JournalEntry } from '../../../src/core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../../src/ports/workflow/workflow-store.js';
 import { completedOf, endedCommands, inOrder, undoingsOf } from '../../support/workflow/journal-ends.js';
 import type { Seen } from './office.js';
 import { happeningsOf, type CrashProgram } from './program.js';

@@ -17,11 +17,11 @@ import {
   type WorkflowStore,
 } from 'pulsework/workflow';
 import { z } from 'zod';
-import { decodeValue } from '../../../src/core/records/workflow-codec.js';
+import { decodeValue } from '../../../src/core/formats/workflow-codec.js';
 import type { Clock } from '../../../src/ports/clock.js';
 import type { Transport } from '../../../src/ports/transport.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
-import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
+import { withPayloadCodec } from '../../../src/workflow/storage/encoded-store.js';
 import type { LimiterCommand } from '../../../src/workflow/limits/limiter-state.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';

@@ -1,15 +1,15 @@
 // The deterministic environment of a run: workers that crash, and a broker and store that survive, in virtual time.
-import { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../../src/pulsar/broker/embedded-broker.js';
 import { jsonCodec } from '../../../src/core/message/codec.js';
 import { Runtime, consoleLogger, days, hours, minutes, seconds } from '../../../src/index.js';
 import type { Transport } from '../../../src/ports/transport.js';
-import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowKey, WorkflowSnapshot, WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { memoryWorkflowStore } from '../../../src/stores/memory/memory-workflow-store.js';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { StepRunTracker } from '../../../src/testing/workflow/step-run-tracker.js';
 import { EVENT_SUBSCRIPTION, eventTopicName, type EventMessage } from '../../../src/workflow/events/event-message.js';
-import type { StepCommand } from '../../../src/workflow/replay/commands/step.js';
+import type { StepCommand } from '../../../src/workflow/execution/commands/step.js';
 import type { RunningStep } from '../../../src/workflow/define/step-options.js';
 import {
   MIN_CACHED_ENTRIES_TEST_HOOK,
@@ -18,8 +18,8 @@ import {
   type WorkflowsOptions,
 } from '../../../src/workflow/base/workflows-options.js';
 import { Workflows } from '../../../src/workflow/workflows.js';
-import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
-import { recordKindOf, recordNameOf } from '../../../src/workflow/records/record-kinds.js';
+import { withPayloadCodec } from '../../../src/workflow/storage/encoded-store.js';
+import { recordKindOf, recordNameOf } from '../../../src/workflow/storage/internal/record-kinds.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { scattered } from '../../support/seeded.js';
 import { Ledger, type Effect } from './ledger.js';

@@ -2,7 +2,7 @@
 // abort signal.
 import { dependencyDown, poison, retryAfter, seconds } from '../../../src/index.js';
 import type { Clock } from '../../../src/ports/clock.js';
-import type { StepCommand } from '../../../src/workflow/replay/commands/step.js';
+import type { StepCommand } from '../../../src/workflow/execution/commands/step.js';
 import type { RunningStep } from '../../../src/workflow/define/step-options.js';
 import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
 import type { Ledger } from './ledger.js';

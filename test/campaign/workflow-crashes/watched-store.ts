@@ -1,6 +1,6 @@
 // Wraps a store to count unfinished workflows and detect accepted writes with an old epoch. Also has deliberately
 // faulty stores.
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import { hasEnded } from '../../../src/core/formats/workflow-journal.js';
 import type {
   AcquiredWorkflow,
   AcquireRequest,
@@ -10,7 +10,7 @@ import type {
   WorkflowStore,
   WorkflowWrite,
   WriteAnswer,
-} from '../../../src/ports/workflow-store.js';
+} from '../../../src/ports/workflow/workflow-store.js';
 import { minutes } from '../../../src/index.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import type { Mistake } from './program.js';

@@ -1,10 +1,10 @@
 // A simulated worker with planned faults. When its process ends, a replacement starts after a delay.
-import type { EmbeddedBroker } from '../../../src/broker/embedded-broker.js';
+import type { EmbeddedBroker } from '../../../src/pulsar/broker/embedded-broker.js';
 import type { Transport } from '../../../src/ports/transport.js';
-import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS, type WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { FaultyTransport } from '../../../src/testing/faults/faulty-transport.js';
 import type { FakeClock } from '../../../src/testing/faults/fake-clock.js';
-import { embedded } from '../../../src/transports/embedded/embedded-transport.js';
+import { embedded } from '../../../src/pulsar/embedded/embedded-transport.js';
 import { ProcessClock } from './process-clock.js';
 import type { Step } from './program.js';
 import { storeWith } from '../../support/workflow/store-with.js';

@@ -3,7 +3,7 @@ import { PulseworkError, Runtime, days, defineHandler, seconds, success, type De
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { Workflows, memoryWorkflowStore, stepResult, type IdReusePolicy, type WorkflowStore } from 'pulsework/workflow';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow/workflow-store.js';
 import { scattered } from '../../support/seeded.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import type { IdentityLedger, RunState } from './identity-ledger.js';

@@ -1,6 +1,6 @@
 // Pure checks that compare the store's final state with the ledger of side effects, once all workflows have ended.
 import { isDeepStrictEqual } from 'node:util';
-import { hasEnded } from '../../../src/core/records/workflow-journal.js';
+import { hasEnded } from '../../../src/core/formats/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../../src/workflow.js';
 import { completedOf, endedCommands, inOrder, undoingsOf } from '../../support/workflow/journal-ends.js';
 import { UNDOING, plannedStatements, plannedWorkflows, type Effect } from './kills-plan.js';

@@ -10,7 +10,7 @@ import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { sqliteStore, sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { wire } from '../../../src/wire.js';
 import { Workflows, type RunningStep, type WorkflowStore } from '../../../src/workflow.js';
-import type { StepCommand } from '../../../src/workflow/replay/commands/step.js';
+import type { StepCommand } from '../../../src/workflow/execution/commands/step.js';
 import { SeededRandomValues } from '../../../src/workflow/values/seeded-values.js';
 import {
   STEP_STUBS_TEST_HOOK,

@@ -1,6 +1,6 @@
 // A worker holds only the messages that it will start soon, and a batch handler's memory is bounded in bytes.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import {
   bytesCodec,
   defineHandler,

@@ -1,6 +1,6 @@
 // Health, warnings and dead letter reasons describe what actually happens.
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import {
   defineHandler,
   retryAfter,

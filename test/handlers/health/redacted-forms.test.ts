@@ -7,7 +7,7 @@ import { healthEndpoint } from 'pulsework/plugins';
 import { pulsar } from 'pulsework/pulsar';
 import { wireFromEnv } from 'pulsework/wire';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { renderValue } from '../../../src/operations/render-value.js';
+import { renderValue } from '../../../src/tools/operations/render-value.js';
 import { fromJournalError, toJournalError } from '../../../src/workflow/define/recorded-error.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { ScriptedClient, moduleWithClient } from '../../support/pulsar-client/scripted-client.js';

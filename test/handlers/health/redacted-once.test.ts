@@ -3,7 +3,7 @@ import { defineHandler, seconds, success, topic, type Plugin } from 'pulsework';
 import { healthEndpoint } from 'pulsework/plugins';
 import { testFleet } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { STATUS_TOPIC } from '../../../src/runtime/status/status-messages.js';
+import { STATUS_TOPIC } from '../../../src/handlers/status/status-messages.js';
 
 class Locked extends Error {}
 

@@ -44,8 +44,8 @@ import {
 } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { sleep } from '../../../src/core/base/waits.js';
-import { STATUS_TOPIC } from '../../../src/runtime/status/status-messages.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
+import { STATUS_TOPIC } from '../../../src/handlers/status/status-messages.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 

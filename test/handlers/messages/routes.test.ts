@@ -20,8 +20,8 @@ import { testRuntime } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import * as v from 'valibot';
 import { z } from 'zod';
-import { planApplication } from '../../../src/operations/application-plan.js';
-import { routingFindings } from '../../../src/operations/doctor/routing-findings.js';
+import { planApplication } from '../../../src/tools/operations/application-plan.js';
+import { routingFindings } from '../../../src/tools/operations/doctor/routing-findings.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 
 const Event = z.discriminatedUnion('type', [

@@ -15,8 +15,8 @@ import {
   type Outcome,
   type ReceivedMessage,
 } from '../../../src/index.js';
-import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
-import type { MessageMetadata } from '../../../src/transports/wire/protocol/message-metadata.js';
+import { encodeSend } from '../../../src/pulsar/client/protocol/frames.js';
+import type { MessageMetadata } from '../../../src/pulsar/client/protocol/message-metadata.js';
 import { wire } from '../../../src/wire.js';
 import { openClient } from '../../support/fixtures/fault-clients.js';
 import { problemLog } from '../../support/problem-log.js';

@@ -2,7 +2,7 @@
 import { defer, defineHandler, dependencyDown, minutes } from 'pulsework';
 import { testRuntime } from 'pulsework/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { OutageController } from '../../../src/runtime/schedule/outage-controller.js';
+import { OutageController } from '../../../src/handlers/schedule/outage-controller.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 
 it('the scheduler does not search the due messages for a probe that is still delayed', async () => {

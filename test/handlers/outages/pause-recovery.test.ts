@@ -1,6 +1,6 @@
 // A pause or a degraded state ends with its cause, however the run that it waited for ends.
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import {
   defineHandler,
   dependencyDown,

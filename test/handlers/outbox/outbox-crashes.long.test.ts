@@ -7,7 +7,7 @@ import { type Fault } from 'pulsework/testing';
 import { CrashWorld } from '../../../src/testing/faults/crash-world.js';
 import { FAULTS } from '../../../src/testing/faults/faulty-transport.js';
 import { MemoryOutboxStore } from '../../../src/stores/memory/memory-outbox-store.js';
-import { SyncOutbox } from '../../../src/runtime/effects/outbox.js';
+import { SyncOutbox } from '../../../src/handlers/effects/outbox.js';
 import { outboxWithFaults } from '../../support/fakes/outbox-faults.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
 

@@ -2,7 +2,7 @@
 import { topic, type Plugin } from 'pulsework';
 import { EmbeddedBroker } from 'pulsework/embedded';
 import { expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { BrokerRoute, ProducerLimit } from '../../support/fakes/broker-route.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';

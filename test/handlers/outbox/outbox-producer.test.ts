@@ -2,7 +2,7 @@
 import { embedded } from 'pulsework/embedded';
 import { memoryOutbox } from 'pulsework/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { encodeOutboxRecord } from '../../../src/core/records/outbox-record.js';
+import { encodeOutboxRecord } from '../../../src/core/formats/outbox-record.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const plain = { payload: Buffer.from('hello'), properties: {} };

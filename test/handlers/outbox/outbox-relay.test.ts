@@ -14,7 +14,7 @@ import {
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';
 import { payloadOf } from '../../support/fixtures/runtime-world.js';
-import { decodeOutboxRow } from '../../../src/core/records/outbox-record.js';
+import { decodeOutboxRow } from '../../../src/core/formats/outbox-record.js';
 
 const receipts = topic('receipts');
 const NONE = { handlers: [] };

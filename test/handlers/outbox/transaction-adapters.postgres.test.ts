@@ -2,7 +2,7 @@
 import { bytesCodec, topic } from 'pulsework';
 import { postgresOutbox } from 'pulsework/postgres';
 import { expect } from 'vitest';
-import { decodeOutboxRow } from '../../../src/core/records/outbox-record.js';
+import { decodeOutboxRow } from '../../../src/core/formats/outbox-record.js';
 import { QUERY_LIBRARIES } from '../../support/fixtures/query-libraries.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 

@@ -19,7 +19,7 @@ import {
 import { embedded } from 'pulsework/embedded';
 import { memoryOutbox, testRuntime, type TestRuntimeOptions } from 'pulsework/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { AsyncOutbox } from '../../../src/runtime/effects/outbox.js';
+import { AsyncOutbox } from '../../../src/handlers/effects/outbox.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { DeadLetterWorld } from '../../support/fixtures/dead-letter-world.js';
 

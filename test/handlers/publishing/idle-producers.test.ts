@@ -2,7 +2,7 @@
 import { minutes, seconds, topic, type Transport } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 async function start(createAnswer: (world: World) => Transport['isAutoCreationOff']) {

@@ -1,6 +1,6 @@
 // Hooks, ids and failures work alike on every route that an outgoing message can take.
 import { expect, it, vi } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { embedded } from '../../../src/embedded.js';
 import {
   TransportError,
@@ -16,7 +16,7 @@ import {
   type Runtime,
   type Transport,
 } from '../../../src/index.js';
-import { SERVER_ERROR_NUMBERS, serverError } from '../../../src/transports/wire/network/server-errors.js';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../src/pulsar/client/network/server-errors.js';
 import { workflowEvents } from '../../../src/workflow.js';
 import { beforeEachSend } from '../../support/fakes/before-each-send.js';
 import { worldWithOutbox } from '../../support/fixtures/outbox-world.js';

@@ -1,7 +1,7 @@
 // The messages of one outcome reach their topic in order, however long their `aroundPublish` hooks take.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import {
   defineHandler,

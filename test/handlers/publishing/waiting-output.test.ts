@@ -1,6 +1,6 @@
 // While outgoing messages wait for their topic, they use no attempt, count towards the memory limit and stay in order.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import {
   bytesCodec,
   brokerMessageKey,

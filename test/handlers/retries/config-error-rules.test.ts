@@ -26,7 +26,7 @@ import { testRuntime } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { planApplication } from '../../../src/operations/application-plan.js';
+import { planApplication } from '../../../src/tools/operations/application-plan.js';
 import {
   ORDERS,
   billing,

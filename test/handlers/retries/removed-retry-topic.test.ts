@@ -16,7 +16,7 @@ import {
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 
 const orders = topic<string>('orders');

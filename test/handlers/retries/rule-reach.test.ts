@@ -34,7 +34,7 @@ import { inversifyResolver } from 'pulsework/inversify';
 import { PulseworkModule } from 'pulsework/nestjs';
 import { testRuntime } from 'pulsework/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { tagErrorAsOutage } from '../../../src/runtime/base/publish-failure.js';
+import { tagErrorAsOutage } from '../../../src/handlers/base/publish-failure.js';
 import { billing, orders, receipts } from '../../stories/support/shop.js';
 import { refusedFetch } from '../../support/servers/http-service.js';
 import { outcomeOfEach } from '../../support/outcome-of-each.js';

@@ -1,6 +1,6 @@
 // A message that waits uses no attempt, repeats no finished work and stops no other message.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { embedded } from '../../../src/embedded.js';
 import {
   days,

@@ -1,6 +1,6 @@
 // When the worker repeats a failed broker or store call, and what the failure costs the message.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import {
   PulseworkError,
   defineHandler,

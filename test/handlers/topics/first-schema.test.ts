@@ -5,7 +5,7 @@ import { startApplication, type PulseworkConfig } from 'pulsework/operations';
 import { testRuntime } from 'pulsework/testing';
 import { wire } from 'pulsework/wire';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { WITH_PLAIN_JSON, WITH_SCHEMA_CODECS, typedHandler, typedStock } from '../../support/fixtures/first-deploys.js';
 import { problemLog } from '../../support/problem-log.js';

@@ -1,6 +1,6 @@
 // With `readCompacted`, the newest value of a key runs last, and the cursor gets past every settled message.
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import {
   defineHandler,

@@ -5,8 +5,8 @@ import { provisionCommands, startApplication, type PulseworkConfig } from 'pulse
 import { defineWorkflow, memoryWorkflowStore, startOn } from 'pulsework/workflow';
 import { expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { planApplication } from '../../../src/operations/application-plan.js';
-import { buildSubscribeCommand } from '../../../src/transports/wire/consumer/subscribe-command.js';
+import { planApplication } from '../../../src/tools/operations/application-plan.js';
+import { buildSubscribeCommand } from '../../../src/pulsar/client/consumer/subscribe-command.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const handler = (source: string, options: HandlerOptions = {}) =>

@@ -1,6 +1,6 @@
 // Handlers on `segment://` topics of the embedded broker.
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { MetadataPendingAckStore } from '../../../src/broker/transactions/metadata-pending-ack-store.js';
+import { MetadataPendingAckStore } from '../../../src/pulsar/broker/transactions/metadata-pending-ack-store.js';
 import { defineHandler, minutes, retry, success, topic } from '../../../src/index.js';
 import { testRuntime } from '../../../src/testing.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

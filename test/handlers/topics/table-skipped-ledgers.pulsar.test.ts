@@ -3,7 +3,7 @@
 import { Runtime, table, topic } from 'pulsework';
 import { WireClient, wire } from 'pulsework/wire';
 import { expect, onTestFinished, vi } from 'vitest';
-import { TableContents } from '../../../src/runtime/tables/table-contents.js';
+import { TableContents } from '../../../src/handlers/tables/table-contents.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { test, type SharedPulsar } from '../../support/servers/real-pulsar/integration-test.js';
 

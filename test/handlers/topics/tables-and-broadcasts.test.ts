@@ -7,7 +7,7 @@ import { openTelemetry } from 'pulsework/otel';
 import { testRuntime, type TestRuntime } from 'pulsework/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type { Overview } from '../../../src/operations/monitor/types.js';
+import type { Overview } from '../../../src/tools/operations/monitor/types.js';
 import { callApi } from '../../support/dashboard-api.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 

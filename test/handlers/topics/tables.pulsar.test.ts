@@ -5,7 +5,7 @@ import { diagnose, provision, rehearse } from 'pulsework/operations';
 import { WireClient, wire } from 'pulsework/wire';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished } from 'vitest';
-import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
+import { encodeSend } from '../../../src/pulsar/client/protocol/frames.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { PATIENCE_MS } from '../../support/received.js';
 import { seeded } from '../../support/seeded.js';

@@ -9,7 +9,7 @@ import {
   type RuntimeTransaction,
   type Transport,
 } from '../../../src/index.js';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { embedded } from '../../../src/embedded.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

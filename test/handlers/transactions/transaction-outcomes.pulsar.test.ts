@@ -1,7 +1,7 @@
 // A real broker with authorization, whose coordinator skips a topic because it was never told about it.
 // `npm run campaign -- transaction-unloads` causes the same skips with real unloads.
 import { afterAll, afterEach, expect, vi } from 'vitest';
-import { TransactionCoordinators } from '../../../src/transports/wire/cluster/transaction-coordinators.js';
+import { TransactionCoordinators } from '../../../src/pulsar/client/cluster/transaction-coordinators.js';
 import { WireClient, tokenAuthentication, type WireOptions } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { receive, texts } from '../../support/received.js';

@@ -1,6 +1,6 @@
 // A transactional partition moves while a transaction is open. The other side acknowledges individually, as 1.1.0 does.
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { defineHandler, minutes, seconds, success, topic } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

@@ -1,6 +1,6 @@
 // The result of a commit is unknown, and the input is not redelivered in time. Only the broker can say whether its partition may continue.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../src/embedded.js';
 import { TransportError, defineHandler, minutes, seconds, success, topic, type Delivery } from '../../../src/index.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

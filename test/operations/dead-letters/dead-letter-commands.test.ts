@@ -7,7 +7,7 @@ import { retry, success } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { wire } from 'pulsework/wire';
 import { beforeEach, expect, it } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { DEAD_LETTER_CASES } from '../../support/fixtures/dead-letter-cases.js';
 import { DeadLetterWorld, listAll, numbersOf, until } from '../../support/fixtures/dead-letter-world.js';
 import { startCli, type CliResult, type CliSetup, type RunningCli } from '../../support/fixtures/run-cli.js';

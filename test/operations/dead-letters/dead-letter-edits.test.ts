@@ -3,7 +3,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { poison, success, type Delivery, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { describe, expect, it } from 'vitest';
-import { parseJsonInput } from '../../../src/operations/json-input.js';
+import { parseJsonInput } from '../../../src/tools/operations/json-input.js';
 import { billing, orders, withLetters } from '../../stories/support/shop.js';
 import { startFleet } from '../../stories/support/story.js';
 import { DeadLetterWorld, listAll } from '../../support/fixtures/dead-letter-world.js';

@@ -3,7 +3,7 @@ import { Runtime, consoleLogger, poison, topic } from 'pulsework';
 import { embedded, type EmbeddedBroker } from 'pulsework/embedded';
 import type { PurgeOptions } from 'pulsework/operations';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
-import { normalizeReason } from '../../../src/operations/dead-letters/fingerprint.js';
+import { normalizeReason } from '../../../src/tools/operations/dead-letters/fingerprint.js';
 import { DeadLetterWorld, listAll, numbersOf, until } from '../../support/fixtures/dead-letter-world.js';
 import { storeLetter } from '../../support/fixtures/letter-dashboard.js';
 

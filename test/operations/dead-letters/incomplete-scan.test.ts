@@ -3,7 +3,7 @@ import { seconds } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { expect, it, vi } from 'vitest';
-import { exitCodeOf } from '../../../src/cli/exit-codes.js';
+import { exitCodeOf } from '../../../src/tools/cli/exit-codes.js';
 import { DeadLetterWorld } from '../../support/fixtures/dead-letter-world.js';
 
 it.each(['groups', 'purge', 'redrive'] as const)(

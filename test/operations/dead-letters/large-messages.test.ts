@@ -4,7 +4,7 @@ import { publishJson } from 'pulsework/operations';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { toJson } from '../../../src/operations/json-text.js';
+import { toJson } from '../../../src/tools/operations/json-text.js';
 import { parseLossless } from '../../../src/schemas/lossless-json-codec.js';
 import { openShop } from '../../support/workflow/dashboard-shop.js';
 import { DeadLetterWorld, listAll } from '../../support/fixtures/dead-letter-world.js';

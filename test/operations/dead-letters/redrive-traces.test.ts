@@ -7,7 +7,7 @@ import { openTelemetry } from 'pulsework/otel';
 import { sqliteOutbox } from 'pulsework/sqlite';
 import { wire } from 'pulsework/wire';
 import { expect, it, onTestFinished } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { DeadLetterWorld, listAll } from '../../support/fixtures/dead-letter-world.js';
 import { OtelSdk } from '../../support/fixtures/otel-sdk.js';
 import { runCli } from '../../support/fixtures/run-cli.js';

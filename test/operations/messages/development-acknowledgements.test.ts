@@ -2,7 +2,7 @@
 import { wire } from 'pulsework/wire';
 import { expect, it } from 'vitest';
 import type { MessageId } from '../../../src/core/message/message-id.js';
-import { readPartitionState } from '../../../src/operations/messages/partition-state.js';
+import { readPartitionState } from '../../../src/tools/operations/messages/partition-state.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { startDevBroker } from '../../support/servers/dev-broker.js';
 

@@ -11,7 +11,7 @@ import {
 } from 'pulsework';
 import type { ReplayProgress } from 'pulsework/operations';
 import { expect, it } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { messagesOf, texts } from './messages-kit.js';
 
 const pages = topic<string>('pages');

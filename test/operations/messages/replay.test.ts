@@ -2,9 +2,9 @@
 import { defineHandler, minutes, success, topic, type HandlerOptions } from 'pulsework';
 import { Messages, type ReplayProgress } from 'pulsework/operations';
 import { describe, expect, it } from 'vitest';
-import { formatReplayCommand } from '../../../src/operations/messages/replay/command-line.js';
-import { NewestStarts } from '../../../src/operations/messages/replay/newest-starts.js';
-import { ReplayPosition } from '../../../src/operations/messages/replay/position.js';
+import { formatReplayCommand } from '../../../src/tools/operations/messages/reprocess/command-line.js';
+import { NewestStarts } from '../../../src/tools/operations/messages/reprocess/newest-starts.js';
+import { ReplayPosition } from '../../../src/tools/operations/messages/reprocess/position.js';
 import type { StartEvent } from '../../../src/workflow/events/event-message.js';
 import { receivedMessage } from '../../support/fixtures/received-message.js';
 import { markUnreadable, messagesOf, texts } from './messages-kit.js';

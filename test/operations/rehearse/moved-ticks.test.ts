@@ -1,8 +1,8 @@
 // The tick that a schedule gains or loses when a deploy moves its time.
 import { hours, minutes } from 'pulsework';
 import { expect, test } from 'vitest';
-import { describeMovedTick } from '../../../src/operations/rehearse/workflows/moved-ticks.js';
-import { scheduleChangeFindings } from '../../../src/operations/rehearse/workflows/schedule-changes.js';
+import { describeMovedTick } from '../../../src/tools/operations/rehearse/workflows/moved-ticks.js';
+import { scheduleChangeFindings } from '../../../src/tools/operations/rehearse/workflows/schedule-changes.js';
 
 const at = (time: string) => Date.parse(`2030-03-10T${time}Z`);
 const CREATED_MS = Date.parse('2030-01-01T00:00Z');

@@ -2,12 +2,15 @@
 import { defineHandler, success, topic } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import type { PulseworkConfig } from 'pulsework/operations';
-import { runtimeOptionsOf } from '../../../src/operations/config.js';
-import { Inspection } from '../../../src/operations/messages/inspection.js';
-import type { LiveSubscription, LiveSubscriptions } from '../../../src/operations/rehearse/base/live-subscriptions.js';
-import { TopicTraffic } from '../../../src/operations/rehearse/base/topic-traffic.js';
-import { WorkflowHandlers } from '../../../src/operations/workflow-handlers.js';
-import { planStart } from '../../../src/runtime/plan/start-checks.js';
+import { runtimeOptionsOf } from '../../../src/tools/operations/config.js';
+import { Inspection } from '../../../src/tools/operations/messages/inspection.js';
+import type {
+  LiveSubscription,
+  LiveSubscriptions,
+} from '../../../src/tools/operations/rehearse/base/live-subscriptions.js';
+import { TopicTraffic } from '../../../src/tools/operations/rehearse/base/topic-traffic.js';
+import { WorkflowHandlers } from '../../../src/tools/operations/workflow-handlers.js';
+import { planStart } from '../../../src/handlers/plan/start-checks.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 
 export const full = (name: string) => `persistent://public/default/${name}`;

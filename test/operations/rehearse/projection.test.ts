@@ -3,17 +3,17 @@ import { minutes, poison, seconds } from 'pulsework';
 import { defineWorkflow, resolveOn } from 'pulsework/workflow';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
-import { openStoredWorkflows } from '../../../src/operations/rehearse/base/stored-workflows.js';
-import { MissingPartSearch, sourcesOf } from '../../../src/operations/rehearse/projection/missing-parts.js';
-import { findHarm, outputsOf } from '../../../src/operations/rehearse/projection/run-outputs.js';
+import { openStoredWorkflows } from '../../../src/tools/operations/rehearse/base/stored-workflows.js';
+import { MissingPartSearch, sourcesOf } from '../../../src/tools/operations/rehearse/projection/missing-parts.js';
+import { findHarm, outputsOf } from '../../../src/tools/operations/rehearse/projection/run-outputs.js';
 import {
   project,
   rewound,
   type ProjectionOptions,
-} from '../../../src/operations/rehearse/projection/run-projection.js';
-import { findAbsentFields } from '../../../src/operations/rehearse/projection/stored-results.js';
-import { findWaitingRisks } from '../../../src/operations/rehearse/projection/waiting-risks.js';
-import { createRunJudge } from '../../../src/operations/rehearse/workflows/run-verdict.js';
+} from '../../../src/tools/operations/rehearse/projection/run-projection.js';
+import { findAbsentFields } from '../../../src/tools/operations/rehearse/projection/stored-results.js';
+import { findWaitingRisks } from '../../../src/tools/operations/rehearse/projection/waiting-risks.js';
+import { createRunJudge } from '../../../src/tools/operations/rehearse/workflows/run-verdict.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
 import { observe } from './observed-cluster.js';
 import {

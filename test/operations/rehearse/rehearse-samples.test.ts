@@ -4,9 +4,9 @@ import {
   addWaitingId,
   readRunSample,
   type WaitingIds,
-} from '../../../src/operations/rehearse/projection/run-sample.js';
-import { versionsNotChecked } from '../../../src/operations/rehearse/workflows/version-outlooks.js';
-import { emptyScanState, type Outlook } from '../../../src/operations/rehearse/workflows/workflow-scan.js';
+} from '../../../src/tools/operations/rehearse/projection/run-sample.js';
+import { versionsNotChecked } from '../../../src/tools/operations/rehearse/workflows/version-outlooks.js';
+import { emptyScanState, type Outlook } from '../../../src/tools/operations/rehearse/workflows/workflow-scan.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
 import { versionUsage } from './version-usage.js';
 

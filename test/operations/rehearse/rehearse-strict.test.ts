@@ -5,7 +5,7 @@ import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { withAcceptance } from '../../../src/operations/rehearse/base/acceptance.js';
+import { withAcceptance } from '../../../src/tools/operations/rehearse/base/acceptance.js';
 import { running } from '../../stories/support/story.js';
 import { rehearsalOf, startFleet } from './verdicts.js';
 

@@ -4,7 +4,7 @@ import type { FleetRelease } from 'pulsework/testing';
 import { defineWorkflow, signalOn, startOn } from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 import { running } from '../../stories/support/story.js';
 import { expectToFailUntilAccepted, passes, rehearsalOf, startFleet, verdictOf } from './verdicts.js';
 

@@ -12,23 +12,26 @@ import { memoryWorkflowStore, type WorkflowLimits, type WorkflowStore } from 'pu
 import { describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { FakeClock } from 'pulsework/testing';
-import { createInputEntry, type JournalEntry } from '../../../src/core/records/workflow-journal.js';
-import { Inspection } from '../../../src/operations/messages/inspection.js';
-import type { RehearsalFinding } from '../../../src/operations/rehearse/base/types.js';
-import { type StoredWorkflows } from '../../../src/operations/rehearse/base/stored-workflows.js';
-import { createIdempotencyCheck } from '../../../src/operations/rehearse/identities/idempotency-keys.js';
-import { findChangedDefaults } from '../../../src/operations/rehearse/projection/changed-defaults.js';
-import { findChangedTimers, findShortTimeout } from '../../../src/operations/rehearse/projection/changed-durations.js';
-import { SentMessages } from '../../../src/operations/rehearse/projection/earlier-outputs.js';
-import { pathOf, readRuns } from '../../../src/operations/rehearse/projection/run-sample.js';
-import { storedResultsOf } from '../../../src/operations/rehearse/projection/stored-results.js';
-import { findSchemaProblem } from '../../../src/operations/rehearse/projection/stored-values.js';
-import { checkBindings } from '../../../src/operations/rehearse/workflows/binding-findings.js';
-import { checkLimitChanges } from '../../../src/operations/rehearse/workflows/limit-changes.js';
-import type { RunJudge } from '../../../src/operations/rehearse/workflows/run-verdict.js';
-import { addOutlooks } from '../../../src/operations/rehearse/workflows/version-outlooks.js';
-import { emptyScanState, type VersionUsage } from '../../../src/operations/rehearse/workflows/workflow-scan.js';
-import type { WorkflowRecord, WorkflowSnapshot } from '../../../src/ports/workflow-store.js';
+import { createInputEntry, type JournalEntry } from '../../../src/core/formats/workflow-journal.js';
+import { Inspection } from '../../../src/tools/operations/messages/inspection.js';
+import type { RehearsalFinding } from '../../../src/tools/operations/rehearse/base/types.js';
+import { type StoredWorkflows } from '../../../src/tools/operations/rehearse/base/stored-workflows.js';
+import { createIdempotencyCheck } from '../../../src/tools/operations/rehearse/identities/idempotency-keys.js';
+import { findChangedDefaults } from '../../../src/tools/operations/rehearse/projection/changed-defaults.js';
+import {
+  findChangedTimers,
+  findShortTimeout,
+} from '../../../src/tools/operations/rehearse/projection/changed-durations.js';
+import { SentMessages } from '../../../src/tools/operations/rehearse/projection/earlier-outputs.js';
+import { pathOf, readRuns } from '../../../src/tools/operations/rehearse/projection/run-sample.js';
+import { storedResultsOf } from '../../../src/tools/operations/rehearse/projection/stored-results.js';
+import { findSchemaProblem } from '../../../src/tools/operations/rehearse/projection/stored-values.js';
+import { checkBindings } from '../../../src/tools/operations/rehearse/workflows/binding-findings.js';
+import { checkLimitChanges } from '../../../src/tools/operations/rehearse/workflows/limit-changes.js';
+import type { RunJudge } from '../../../src/tools/operations/rehearse/workflows/run-verdict.js';
+import { addOutlooks } from '../../../src/tools/operations/rehearse/workflows/version-outlooks.js';
+import { emptyScanState, type VersionUsage } from '../../../src/tools/operations/rehearse/workflows/workflow-scan.js';
+import type { WorkflowRecord, WorkflowSnapshot } from '../../../src/ports/workflow/workflow-store.js';
 import type { DeclaredWorkflow } from '../../../src/workflow/define/runnable-workflow.js';
 import { ids } from '../../stories/support/story.js';
 import { transportWith } from '../../support/fakes/transport-with.js';

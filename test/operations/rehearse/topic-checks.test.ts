@@ -3,19 +3,22 @@ import { formatMessageId, table, topic } from 'pulsework';
 import { defineWorkflow, startOn } from 'pulsework/workflow';
 import { describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
-import { BROADCASTS, type LiveSubscription } from '../../../src/operations/rehearse/base/live-subscriptions.js';
-import { readRecentMessages } from '../../../src/operations/rehearse/base/message-sample.js';
-import { handlerFindings } from '../../../src/operations/rehearse/topics/handler-findings.js';
-import { lostConsumerFinding } from '../../../src/operations/rehearse/topics/lost-consumers.js';
+import { BROADCASTS, type LiveSubscription } from '../../../src/tools/operations/rehearse/base/live-subscriptions.js';
+import { readRecentMessages } from '../../../src/tools/operations/rehearse/base/message-sample.js';
+import { handlerFindings } from '../../../src/tools/operations/rehearse/topics/handler-findings.js';
+import { lostConsumerFinding } from '../../../src/tools/operations/rehearse/topics/lost-consumers.js';
 import {
   lostProducerFindings,
   mayHavePublished,
   unansweredStepFindings,
-} from '../../../src/operations/rehearse/topics/lost-producers.js';
-import { checkMessages } from '../../../src/operations/rehearse/topics/message-findings.js';
-import { namespaceFindings } from '../../../src/operations/rehearse/topics/namespace-findings.js';
-import { retryLimitFindings } from '../../../src/operations/rehearse/topics/retry-limits.js';
-import { checkTablePolicies, tableChangeFindings } from '../../../src/operations/rehearse/topics/table-changes.js';
+} from '../../../src/tools/operations/rehearse/topics/lost-producers.js';
+import { checkMessages } from '../../../src/tools/operations/rehearse/topics/message-findings.js';
+import { namespaceFindings } from '../../../src/tools/operations/rehearse/topics/namespace-findings.js';
+import { retryLimitFindings } from '../../../src/tools/operations/rehearse/topics/retry-limits.js';
+import {
+  checkTablePolicies,
+  tableChangeFindings,
+} from '../../../src/tools/operations/rehearse/topics/table-changes.js';
 import { EVENT_SUBSCRIPTION, eventTopicName } from '../../../src/workflow/events/event-message.js';
 import { ids, running } from '../../stories/support/story.js';
 import { full, handler, observe, subscribed, type Cluster } from './observed-cluster.js';

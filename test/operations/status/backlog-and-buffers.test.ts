@@ -2,9 +2,9 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { embedded } from '../../../src/embedded.js';
 import { defineHandler, retryAfter, seconds, success, topic, type HandlerOptions } from '../../../src/index.js';
-import { assessStatus } from '../../../src/operations/workers/status-assessment.js';
-import { buildStatusSummary } from '../../../src/operations/workers/status-summary.js';
-import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-status-watcher.js';
+import { assessStatus } from '../../../src/tools/operations/workers/status-assessment.js';
+import { buildStatusSummary } from '../../../src/tools/operations/workers/status-summary.js';
+import { WorkerStatusWatcher } from '../../../src/tools/operations/workers/worker-status-watcher.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 const NO_READINGS = { subscriptions: new Map(), brokerError: undefined, deadLetters: {}, workflows: {} };

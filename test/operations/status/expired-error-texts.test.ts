@@ -11,7 +11,7 @@ import {
   topic,
   type HandlerOptions,
 } from '../../../src/index.js';
-import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-status-watcher.js';
+import { WorkerStatusWatcher } from '../../../src/tools/operations/workers/worker-status-watcher.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 
 async function mailer(options: HandlerOptions = {}) {

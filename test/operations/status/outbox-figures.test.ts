@@ -1,6 +1,6 @@
 // The backlog of an outbox, as the dashboard and `pulsework status` describe it.
 import { expect, it } from 'vitest';
-import { judgeOutbox } from '../../../src/operations/monitor/outbox-figures.js';
+import { judgeOutbox } from '../../../src/tools/operations/monitor/outbox-figures.js';
 
 it.each([
   [1, '1 message is waiting'],

@@ -16,13 +16,13 @@ import {
   topic,
   type HandlerOptions,
 } from '../../../src/index.js';
-import { planApplication } from '../../../src/operations/application-plan.js';
-import { takeRemoteReadings } from '../../../src/operations/monitor/remote-readings.js';
-import { buildHandlerWaits } from '../../../src/operations/monitor/waiting.js';
-import { assessStatus } from '../../../src/operations/workers/status-assessment.js';
-import { buildStatusSummary } from '../../../src/operations/workers/status-summary.js';
-import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-status-watcher.js';
-import type { PulseworkConfig } from '../../../src/operations/config.js';
+import { planApplication } from '../../../src/tools/operations/application-plan.js';
+import { takeRemoteReadings } from '../../../src/tools/operations/monitor/remote-readings.js';
+import { buildHandlerWaits } from '../../../src/tools/operations/monitor/waiting.js';
+import { assessStatus } from '../../../src/tools/operations/workers/status-assessment.js';
+import { buildStatusSummary } from '../../../src/tools/operations/workers/status-summary.js';
+import { WorkerStatusWatcher } from '../../../src/tools/operations/workers/worker-status-watcher.js';
+import type { PulseworkConfig } from '../../../src/tools/operations/config.js';
 import { embedded } from '../../../src/embedded.js';
 import { testFleet, type TestFleet } from '../../../src/testing.js';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from '../../../src/workflow.js';

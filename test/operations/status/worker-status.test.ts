@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { Handler, Subscribe } from 'pulsework/decorators';
-import { SERVER_ERROR_NUMBERS, serverError } from '../../../src/transports/wire/network/server-errors.js';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../src/pulsar/client/network/server-errors.js';
 import { embedded } from '../../../src/embedded.js';
 import {
   Runtime,
@@ -21,12 +21,12 @@ import {
   type RuntimeOptions,
   type Transport,
 } from '../../../src/index.js';
-import { buildStatusSummary } from '../../../src/operations/workers/status-summary.js';
-import { sendCommand } from '../../../src/operations/workers/worker-commands.js';
-import { WorkerStatusWatcher } from '../../../src/operations/workers/worker-status-watcher.js';
+import { buildStatusSummary } from '../../../src/tools/operations/workers/status-summary.js';
+import { sendCommand } from '../../../src/tools/operations/workers/worker-commands.js';
+import { WorkerStatusWatcher } from '../../../src/tools/operations/workers/worker-status-watcher.js';
 import type { TransportObserver } from '../../../src/ports/transport.js';
-import type { CommandAction, HandlerIdentity } from '../../../src/runtime/status/report-types.js';
-import { decodeReport } from '../../../src/runtime/status/status-messages.js';
+import type { CommandAction, HandlerIdentity } from '../../../src/handlers/status/report-types.js';
+import { decodeReport } from '../../../src/handlers/status/status-messages.js';
 import { testRuntime } from '../../../src/testing.js';
 import { Workflows, defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { World, payloadOf } from '../../support/fixtures/runtime-world.js';

@@ -4,8 +4,8 @@ import { embedded } from 'pulsework/embedded';
 import { startApplication } from 'pulsework/operations';
 import { testRuntime } from 'pulsework/testing';
 import { afterEach, expect, it, vi } from 'vitest';
-import { DEFAULT_TEMPLATE } from '../../../src/cli/templates/default.js';
-import { MINIMAL_TEMPLATE } from '../../../src/cli/templates/minimal.js';
+import { DEFAULT_TEMPLATE } from '../../../src/tools/cli/templates/default.js';
+import { MINIMAL_TEMPLATE } from '../../../src/tools/cli/templates/minimal.js';
 import { problemLog } from '../../support/problem-log.js';
 
 afterEach(() => void vi.unstubAllEnvs());

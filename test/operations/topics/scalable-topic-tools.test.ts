@@ -4,7 +4,7 @@ import { defineHandler, success } from 'pulsework';
 import { asyncApiDocument, diagnose, provisionCommands } from 'pulsework/operations';
 import { wire } from 'pulsework/wire';
 import { expect, it } from 'vitest';
-import { computeHandlerStatus } from '../../../src/operations/monitor/handler-status.js';
+import { computeHandlerStatus } from '../../../src/tools/operations/monitor/handler-status.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { startDevBroker } from '../../support/servers/dev-broker.js';
 import { skipWithoutProgram } from '../../support/programs.js';

@@ -1,6 +1,6 @@
 // Which policies of its topic endanger the keys of a table. The integration tests read such policies from a real broker.
 import { expect, it } from 'vitest';
-import { findTableRisks } from '../../../src/operations/doctor/table-risks.js';
+import { findTableRisks } from '../../../src/tools/operations/doctor/table-risks.js';
 
 const HOLD = 'producer_request_hold';
 const EVICT = 'consumer_backlog_eviction';

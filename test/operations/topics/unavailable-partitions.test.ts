@@ -1,7 +1,7 @@
 // Pulsar answers for a partitioned topic with HTTP 200, and leaves out each partition whose broker did not answer.
 import { describe, expect, it } from 'vitest';
-import { PolicyReader } from '../../../src/operations/doctor/topic-policies.js';
-import { createStatsReader, type TopicStatsReader } from '../../../src/operations/monitor/topic-stats.js';
+import { PolicyReader } from '../../../src/tools/operations/doctor/topic-policies.js';
+import { createStatsReader, type TopicStatsReader } from '../../../src/tools/operations/monitor/topic-stats.js';
 import { wireWithAdminApi, type AdminAnswer } from '../../support/fakes/admin-api.js';
 
 const ORDERS = 'persistent://public/default/orders';

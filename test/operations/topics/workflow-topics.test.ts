@@ -5,7 +5,7 @@ import { DeadLetters, asyncApiDocument, startApplication } from 'pulsework/opera
 import { defineWorkflow, memoryWorkflowStore, startOn, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { planApplication } from '../../../src/operations/application-plan.js';
+import { planApplication } from '../../../src/tools/operations/application-plan.js';
 import { DeadLetterWorld, listAll, until } from '../../support/fixtures/dead-letter-world.js';
 import { runCli } from '../../support/fixtures/run-cli.js';
 

@@ -6,7 +6,7 @@ import { wire } from 'pulsework/wire';
 import { defineWorkflow, startOn } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { ORDERS, billing, collectInto, distinct, orders, receipts, withLetters } from '../support/shop.js';
 import { running, startFleet } from '../support/story.js';

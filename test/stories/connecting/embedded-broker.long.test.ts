@@ -9,7 +9,7 @@ import { sqliteStore } from 'pulsework/sqlite';
 import { FakeClock } from 'pulsework/testing';
 import { wire } from 'pulsework/wire';
 import { expect, it, onTestFinished } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { ORDERS, billing, collectInto, distinct, orders, reader, receipts } from '../support/shop.js';
 

@@ -25,9 +25,9 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { crashAll } from '../support/events.js';
 import { withLetters } from '../support/shop.js';
 import { ids, running, startFleet } from '../support/story.js';

@@ -17,7 +17,7 @@ import {
 import { DeadLetters } from 'pulsework/operations';
 import { memoryOutbox } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { messageIdentityOf } from '../../../src/workflow/intake/trigger-events.js';
+import { messageIdentityOf } from '../../../src/workflow/triggers/trigger-events.js';
 import { startFleet } from '../support/story.js';
 
 const orders = topic<string>('orders');

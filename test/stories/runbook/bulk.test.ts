@@ -3,9 +3,9 @@ import { hours, minutes, poison, retryAfter } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { performBulkAction, type BulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction, type BulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { distinct } from '../support/shop.js';
 import { ids, running, startFleet } from '../support/story.js';
 

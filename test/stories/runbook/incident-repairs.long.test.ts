@@ -19,10 +19,10 @@ import { testFleet, type FleetProcess, type TestFleet } from 'pulsework/testing'
 import { defineWorkflow, startOn, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows, type BulkFilter } from '../../../src/operations/workflows/bulk-selection.js';
-import { forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows, type BulkFilter } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { forkOriginals, selectOriginals } from '../../../src/tools/operations/workflows/bulk-forks.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { EVENTS } from '../support/events.js';
 import { loadRecipe } from '../support/runbook-commands.js';

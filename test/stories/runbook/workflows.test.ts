@@ -3,9 +3,9 @@ import { hours, minutes, poison, retryAfter } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
-import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
 import { running, startFleet } from '../support/story.js';
 
 const JOB = { name: 'job', version: 1, input: z.any() };

@@ -36,9 +36,9 @@ import {
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { runCli } from '../../support/fixtures/run-cli.js';
-import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { readEvents, shownChunks } from '../../support/workflow/stream-tools.js';
 import { crashAll, stayDown } from '../support/events.js';
 import { orders, receipts, withLetters } from '../support/shop.js';

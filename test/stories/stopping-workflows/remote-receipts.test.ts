@@ -21,7 +21,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { readFormatVersion } from '../../../src/core/records/workflow-journal.js';
+import { readFormatVersion } from '../../../src/core/formats/workflow-journal.js';
 import { running, startFleet } from '../support/story.js';
 import { awaitOutcomeOfEach } from '../../support/outcome-of-each.js';
 

@@ -11,7 +11,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { performAction } from '../../../src/operations/workflows/actions.js';
+import { performAction } from '../../../src/tools/operations/workflows/actions.js';
 import { running, startFleet } from '../support/story.js';
 
 type Options = Pick<WorkflowOptions, 'timeoutMs' | 'graceMs' | 'idReuse' | 'limits'>;

@@ -4,8 +4,8 @@ import { rehearse, type RehearsalFinding } from 'pulsework/operations';
 import { testFleet, type FleetRelease, type TestFleet } from 'pulsework/testing';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
-import type { WorkflowSnapshot, WorkflowStore } from '../../../src/ports/workflow-store.js';
-import { recordKindOf } from '../../../src/workflow/records/record-kinds.js';
+import type { WorkflowSnapshot, WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
+import { recordKindOf } from '../../../src/workflow/storage/internal/record-kinds.js';
 
 interface Deploy {
   readonly release: FleetRelease;

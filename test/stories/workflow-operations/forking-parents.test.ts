@@ -3,8 +3,8 @@ import { hours, minutes } from 'pulsework';
 import { defineWorkflow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { requireWorkflowRecord } from '../../../src/operations/workflows/actions.js';
-import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
+import { requireWorkflowRecord } from '../../../src/tools/operations/workflows/actions.js';
+import { describeRerun } from '../../../src/tools/operations/workflows/rerun-warnings.js';
 import { running, startFleet } from '../support/story.js';
 
 const pay = defineWorkflow({

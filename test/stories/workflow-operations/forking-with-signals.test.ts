@@ -3,9 +3,9 @@ import { hours, minutes } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { forkOriginals, selectOriginals } from '../../../src/operations/workflows/bulk-forks.js';
-import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { forkOriginals, selectOriginals } from '../../../src/tools/operations/workflows/bulk-forks.js';
+import { describeRerun } from '../../../src/tools/operations/workflows/rerun-warnings.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { running, startFleet } from '../support/story.js';
 
 async function start(run: (flow: ExtendedFlow) => Promise<unknown>) {

@@ -3,11 +3,11 @@ import { hours, poison, seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type WorkflowStore } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { createFormatVersionEntry } from '../../../src/core/records/workflow-journal.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
-import { recordKeyOf } from '../../../src/workflow/records/record-kinds.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { createFormatVersionEntry } from '../../../src/core/formats/workflow-journal.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
+import { recordKeyOf } from '../../../src/workflow/storage/internal/record-kinds.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { ids, running, startFleet } from '../support/story.js';
 

@@ -11,7 +11,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { createPatchEntry } from '../../../src/core/records/workflow-journal.js';
+import { createPatchEntry } from '../../../src/core/formats/workflow-journal.js';
 import { ids, running, startFleet } from '../support/story.js';
 
 const order = (run: (flow: ExtendedFlow, input: unknown) => Promise<unknown>, options: Partial<WorkflowOptions> = {}) =>

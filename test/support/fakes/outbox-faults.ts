@@ -1,6 +1,6 @@
 // An in-memory outbox whose store calls CrashWorld can fail, as it does broker calls.
 import type { OutboxLead, OutboxStore } from '../../../src/ports/outbox-store.js';
-import { SyncOutbox } from '../../../src/runtime/effects/outbox.js';
+import { SyncOutbox } from '../../../src/handlers/effects/outbox.js';
 import type { MemoryOutboxTransaction, MemoryOutboxStore } from '../../../src/stores/memory/memory-outbox-store.js';
 import type { Clock } from '../../../src/index.js';
 

@@ -1,9 +1,9 @@
 // Helpers for testing a wire consumer against a scripted server.
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
-import { BatchWriter } from '../../../src/transports/wire/protocol/batch.js';
-import type { CommandBody, CommandName } from '../../../src/transports/wire/protocol/commands.js';
-import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
-import type { MessageMetadata } from '../../../src/transports/wire/protocol/message-metadata.js';
+import { BatchWriter } from '../../../src/pulsar/client/protocol/batch.js';
+import type { CommandBody, CommandName } from '../../../src/pulsar/client/protocol/commands.js';
+import { encodeSend } from '../../../src/pulsar/client/protocol/frames.js';
+import type { MessageMetadata } from '../../../src/pulsar/client/protocol/message-metadata.js';
 import type { Subscription } from '../../../src/ports/transport.js';
 import { WireClient, type WireConsumerOptions, type WireOptions } from '../../../src/wire.js';
 import { closedAfterTest } from '../closed-after-test.js';

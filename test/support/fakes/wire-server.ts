@@ -3,10 +3,10 @@
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { createServer as createTlsServer, type TlsOptions as TlsServerOptions } from 'node:tls';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
-import type { Command, CommandBody, CommandName } from '../../../src/transports/wire/protocol/commands.js';
-import { FrameReader } from '../../../src/transports/wire/protocol/frame-reader.js';
-import { decodeFrame, encodeCommand } from '../../../src/transports/wire/protocol/frames.js';
-import type { RequestId } from '../../../src/transports/wire/protocol/request-id.js';
+import type { Command, CommandBody, CommandName } from '../../../src/pulsar/client/protocol/commands.js';
+import { FrameReader } from '../../../src/pulsar/client/protocol/frame-reader.js';
+import { decodeFrame, encodeCommand } from '../../../src/pulsar/client/protocol/frames.js';
+import type { RequestId } from '../../../src/pulsar/client/protocol/request-id.js';
 
 /** Virtual time with real event loop turns, because socket writes are flushed on the next turn. */
 export class SocketClock extends FakeClock {

@@ -20,7 +20,7 @@ export async function bundledProgram(program: string, tsconfig?: string): Promis
 }
 
 function bundleOf(program: string, tsconfig = join(ROOT, 'tsconfig.json')): Promise<string> {
-  if (program === 'src/cli/bin.ts' && INSTALLED_PROGRAM !== undefined) return Promise.resolve(INSTALLED_PROGRAM);
+  if (program === 'src/tools/cli/bin.ts' && INSTALLED_PROGRAM !== undefined) return Promise.resolve(INSTALLED_PROGRAM);
   const path = resolve(ROOT, program);
   const known = built.get(path);
   if (known !== undefined) return known;

@@ -3,4 +3,4 @@ import { defineHandler, fatal, success } from '../../../src/index.js';
 import { openTelemetry } from '../../../src/otel.js';
 
 Object.assign(globalThis, { pulsework: { defineHandler, fatal, openTelemetry, success } });
-await import('../../../src/cli/bin.js');
+await import('../../../src/tools/cli/bin.js');

@@ -4,4 +4,4 @@ import { sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { defineWorkflow } from '../../../src/workflow.js';
 
 Object.assign(globalThis, { pulsework: { defineWorkflow, sqliteWorkflowStore, z } });
-await import('../../../src/cli/bin.js');
+await import('../../../src/tools/cli/bin.js');

@@ -1,6 +1,6 @@
 // `test` with the real `pulsar-client` as the fixture `module`. Without the addon such a test is skipped, unless
 // PULSEWORK_PULSAR_CLIENT is set: then it fails.
-import { keepFirstClientAlive } from '../../../src/transports/pulsar/retained-objects.js';
+import { keepFirstClientAlive } from '../../../src/pulsar/official/retained-objects.js';
 import { test as base } from '../servers/real-pulsar/integration-test.js';
 import { loadAddon, type Addon } from './addon.js';
 

@@ -8,7 +8,7 @@ import type {
   OfficialMessageId,
   OfficialModule,
   OfficialProducer,
-} from '../../../src/transports/pulsar/official-client.js';
+} from '../../../src/pulsar/official/official-client.js';
 import { ScriptedId } from './scripted-id.js';
 
 interface Call<T> {

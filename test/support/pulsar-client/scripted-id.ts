@@ -1,6 +1,6 @@
 // A message id that serializes and prints like the addon's.
 import type { MessageId } from 'pulsework';
-import type { OfficialMessageId } from '../../../src/transports/pulsar/official-client.js';
+import type { OfficialMessageId } from '../../../src/pulsar/official/official-client.js';
 
 export class ScriptedId implements OfficialMessageId {
   readonly fields: Omit<MessageId, 'topic'>;

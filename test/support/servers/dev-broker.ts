@@ -2,8 +2,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { BrokerOptions } from '../../../src/broker/base/broker-options.js';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import type { BrokerOptions } from '../../../src/pulsar/broker/base/broker-options.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { EmbeddedBroker } from '../../../src/embedded.js';
 import { systemClock } from '../../../src/index.js';
 import { sqliteStore } from '../../../src/sqlite.js';

@@ -1,11 +1,11 @@
 // Commands without a run around them, for tests of the rules that depend only on their state.
-import type { StepSpec } from '../../../src/workflow/replay/command-specs.js';
-import type { CommandContext } from '../../../src/workflow/replay/command.js';
-import { StepCommand } from '../../../src/workflow/replay/commands/step.js';
-import { JournalFormat } from '../../../src/workflow/replay/journal-format.js';
-import { AwaitedChildren } from '../../../src/workflow/replay/awaited-children.js';
-import { SettlingRule } from '../../../src/workflow/replay/settling-rule.js';
-import { createStepSpec } from '../../../src/workflow/replay/step-command.js';
+import type { StepSpec } from '../../../src/workflow/execution/command-specs.js';
+import type { CommandContext } from '../../../src/workflow/execution/command.js';
+import { StepCommand } from '../../../src/workflow/execution/commands/step.js';
+import { JournalFormat } from '../../../src/workflow/execution/journal-format.js';
+import { AwaitedChildren } from '../../../src/workflow/execution/sagas/awaited-children.js';
+import { SettlingRule } from '../../../src/workflow/old-formats/rule-adoption.js';
+import { createStepSpec } from '../../../src/workflow/execution/flow/step-command.js';
 import { marker } from './built-runs.js';
 
 export function commandContext(format = 4): CommandContext & { readonly turn: number } {

@@ -5,8 +5,8 @@ import {
   type CommandKind,
   type JournalEntry,
   type WorkflowStatus,
-} from '../../../src/core/records/workflow-journal.js';
-import type { WorkflowEvent, WorkflowRecord, WorkflowSnapshot } from '../../../src/ports/workflow-store.js';
+} from '../../../src/core/formats/workflow-journal.js';
+import type { WorkflowEvent, WorkflowRecord, WorkflowSnapshot } from '../../../src/ports/workflow/workflow-store.js';
 import { storedRecord } from './stored-workflows.js';
 
 type Entry<Kind> = Extract<JournalEntry, { kind: Kind }>;

@@ -1,12 +1,12 @@
 // Calls a PostgreSQL store as a worker does that asks for its lease together with a start or an event.
-import type { LeaseGrant, LeaseOffer } from '../../../src/ports/early-calls.js';
+import type { LeaseGrant, LeaseOffer } from '../../../src/ports/workflow/early-calls.js';
 import type {
   AcquireRequest,
   AcquiredWorkflow,
   WorkflowKey,
   WorkflowStore,
-} from '../../../src/ports/workflow-store.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+} from '../../../src/ports/workflow/workflow-store.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 
 /** Its clock stands at 0. */
 export function recordsOf(store: WorkflowStore): WorkflowRecords {

@@ -3,7 +3,7 @@ import { PulseworkError, hours } from 'pulsework';
 import type { EmbeddedBroker } from 'pulsework/embedded';
 import { defineWorkflow, type ExtendedFlow, type WorkflowOptions, type WorkflowStore } from 'pulsework/workflow';
 import { z } from 'zod';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow/workflow-store.js';
 import { storeWith } from './store-with.js';
 
 /** With these options, a test hangs if it depends on a scan or a lease renewal. */

@@ -4,7 +4,7 @@ import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { WorkflowClient, Workflows, memoryWorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow/workflow-store.js';
 import { interceptMethods } from '../../../src/testing/faults/intercept-methods.js';
 import { overrideSubscription } from '../../../src/testing/faults/override-subscription.js';
 import { storeWith } from './store-with.js';

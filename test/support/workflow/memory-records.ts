@@ -1,9 +1,9 @@
 // The engine's operations on an open memory store, for tests that stage a race or a store fault.
 import { PulseworkError } from '../../../src/index.js';
-import type { WorkflowKey, WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowKey, WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';
-import { createRecordWrite } from '../../../src/workflow/records/stored-records.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { createRecordWrite } from '../../../src/workflow/storage/stored-records.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 
 export const storeIsDown = () => Promise.reject(new PulseworkError('STORE_UNREACHABLE', 'the database is down'));
 

@@ -1,8 +1,8 @@
 // Runs workflow code against a journal, without a worker or a store.
 import type { ExtendedFlow } from '../../../src/workflow.js';
-import type { JournalEntry } from '../../../src/core/records/workflow-journal.js';
-import { systemGlobalGuard } from '../../../src/system/global-guard.js';
-import { Execution } from '../../../src/workflow/replay/execution.js';
+import type { JournalEntry } from '../../../src/core/formats/workflow-journal.js';
+import { systemGlobalGuard } from '../../../src/system/determinism/global-guard.js';
+import { Execution } from '../../../src/workflow/execution/execution.js';
 import { builtRun } from './built-runs.js';
 import { runnableWorkflow } from './worker-parts.js';
 

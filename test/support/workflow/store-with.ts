@@ -1,5 +1,5 @@
 // A workflow store with some of its methods replaced.
-import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 
 export function storeWith(inner: WorkflowStore, change: Partial<WorkflowStore>): WorkflowStore {
   return new Proxy(inner, {

@@ -1,6 +1,6 @@
 // Records and journals for filling a store without running workflows.
-import type { JournalEntry } from '../../../src/core/records/workflow-journal.js';
-import type { RestoredWorkflow, WorkflowRecord } from '../../../src/ports/workflow-store.js';
+import type { JournalEntry } from '../../../src/core/formats/workflow-journal.js';
+import type { RestoredWorkflow, WorkflowRecord } from '../../../src/ports/workflow/workflow-store.js';
 
 /** Recent enough that no worker purges the records. */
 export const FIRST_MS: number = Date.now() - 3_600_000;

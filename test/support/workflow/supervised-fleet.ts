@@ -3,7 +3,7 @@ import { seconds, type Plugin, type WorkflowCodec, type WorkflowStatusReport } f
 import { testFleet, type FleetProcess } from 'pulsework/testing';
 import { memoryWorkflowStore, type WorkflowStore, type WorkflowWrite, type WorkflowsOptions } from 'pulsework/workflow';
 import { onTestFinished } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { storeWith } from './store-with.js';
 
 const RESTART_INTERVAL_MS = seconds(2);

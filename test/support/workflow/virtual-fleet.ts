@@ -3,7 +3,7 @@ import { Runtime, type RuntimeOptions } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { Workflows, type WorkflowStore, type WorkflowsOptions } from 'pulsework/workflow';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow/workflow-store.js';
 import { onEveryStore } from './every-store.js';
 import { storeWith } from './store-with.js';
 

@@ -1,6 +1,6 @@
 // Invalid frames and unsupported commands affect only the connection that sent them.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { encodeCommand, encodeSend } from '../../../src/transports/wire/protocol/frames.js';
+import { encodeCommand, encodeSend } from '../../../src/pulsar/client/protocol/frames.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { startDevBroker, type DevBroker } from '../../support/servers/dev-broker.js';
 import { RawConnection } from '../../support/servers/real-pulsar/raw-connection.js';

@@ -1,6 +1,6 @@
 // Another cluster takes over the address, as after a migration or a restore. Its message ids begin lower.
 import { expect, onTestFinished, test } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { EmbeddedBroker } from '../../../src/embedded.js';
 import {
   Runtime,

@@ -1,6 +1,6 @@
 // How the development server names a batch that it rejects.
 import { expect, it } from 'vitest';
-import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
+import { encodeSend } from '../../../src/pulsar/client/protocol/frames.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { startDevBroker } from '../../support/servers/dev-broker.js';
 import { RawConnection } from '../../support/servers/real-pulsar/raw-connection.js';

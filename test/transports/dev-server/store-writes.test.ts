@@ -1,7 +1,7 @@
 // How the development server uses the broker's store.
 import { expect, test } from 'vitest';
-import type { BrokerStore } from '../../../src/broker/log/broker-store.js';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import type { BrokerStore } from '../../../src/pulsar/broker/log/broker-store.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { EmbeddedBroker } from '../../../src/embedded.js';
 import { PulseworkError, systemClock } from '../../../src/index.js';
 import { wire } from '../../../src/wire.js';

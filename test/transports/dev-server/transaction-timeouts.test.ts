@@ -1,6 +1,6 @@
 // The development server aborts a transaction at its timeout, as Pulsar does.
 import { expect, test } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import { embedded } from '../../../src/embedded.js';
 import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { WireClient } from '../../../src/wire.js';

@@ -1,6 +1,6 @@
 // Readers, schemas, topic lists and restarts on the development server.
 import { expect, test } from 'vitest';
-import { serveBroker } from '../../../src/dev-server/broker-server.js';
+import { serveBroker } from '../../../src/pulsar/server/broker-server.js';
 import type { ReceivedMessage } from '../../../src/index.js';
 import { wire, type WireReader } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { EmbeddedBroker, embedded } from '../../../src/embedded.js';
-import { TxnMetadataStore } from '../../../src/broker/transactions/txn-metadata-store.js';
+import { TxnMetadataStore } from '../../../src/pulsar/broker/transactions/txn-metadata-store.js';
 import { PulseworkError } from '../../../src/core/base/errors.js';
 import { hours, minutes } from '../../../src/core/base/options.js';
 import type { MetadataStore } from '../../../src/ports/metadata-store.js';

@@ -1,6 +1,6 @@
 // The embedded broker and real Pulsar assign each Key_Shared key to the same consumer.
 import { describe, expect } from 'vitest';
-import { HashRing, slotOf } from '../../../src/broker/dispatch/hash-ring.js';
+import { HashRing, slotOf } from '../../../src/pulsar/broker/dispatch/hash-ring.js';
 import { murmur3 } from '../../../src/core/message/key-hash.js';
 import type { EncodedMessage, MessageKey } from '../../../src/core/message/message.js';
 import { WireClient, type WireConsumer } from '../../../src/wire.js';

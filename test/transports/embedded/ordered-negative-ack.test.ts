@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { ReceivedMessage } from '../../../src/core/message/message.js';
 import type { MessageId } from '../../../src/core/message/message-id.js';
 import type { SubscriptionSpec } from '../../../src/core/message/subscription-spec.js';
-import type { EmbeddedSubscription } from '../../../src/transports/embedded/embedded-subscription.js';
+import type { EmbeddedSubscription } from '../../../src/pulsar/embedded/embedded-subscription.js';
 import type { SubscriptionState } from '../../../src/ports/transport.js';
 import { settlePromises } from '../../../src/testing/faults/fake-clock.js';
 import { TOPIC, TestTransport, drain, next, text } from './transport-kit.js';

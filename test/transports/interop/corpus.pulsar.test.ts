@@ -3,7 +3,7 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { afterAll, describe, expect, vi } from 'vitest';
 import { avroCodec, avroFormat } from '../../../src/avro.js';
-import { toJson } from '../../../src/operations/json-text.js';
+import { toJson } from '../../../src/tools/operations/json-text.js';
 import {
   Runtime,
   bytesCodec,

@@ -2,7 +2,7 @@
 // command.
 import { afterEach, describe, expect, vi } from 'vitest';
 import type { OrderedNegativeAckMode, SubscriptionSpec } from '../../../src/core/message/subscription-spec.js';
-import { Connection } from '../../../src/transports/wire/network/connection.js';
+import { Connection } from '../../../src/pulsar/client/network/connection.js';
 import { wire, type WireSubscription, type WireTransport } from '../../../src/wire.js';
 import { receive, texts } from '../../support/received.js';
 import { test } from '../../support/servers/real-pulsar/integration-test.js';

@@ -2,7 +2,7 @@
 import { describe, expect } from 'vitest';
 import { murmur3 } from '../../../src/core/message/key-hash.js';
 import { fullTopicName } from '../../../src/core/message/topic-name.js';
-import type { CommandBody } from '../../../src/transports/wire/protocol/commands.js';
+import type { CommandBody } from '../../../src/pulsar/client/protocol/commands.js';
 import { WireClient } from '../../../src/wire.js';
 import { eventually, numbered } from '../../support/received.js';
 import { brokerBehaviour } from '../../support/servers/real-pulsar/broker-behaviour.js';

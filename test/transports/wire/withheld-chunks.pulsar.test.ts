@@ -1,8 +1,8 @@
 // The interleavings in which Pulsar's Shared dispatcher withholds chunks, forced one step at a time on a real broker.
 import { expect, onTestFinished, vi } from 'vitest';
 import { days, seconds } from 'pulsework';
-import { ConsumerRegistration } from '../../../src/transports/wire/consumer/consumer-registration.js';
-import { encodeSend } from '../../../src/transports/wire/protocol/frames.js';
+import { ConsumerRegistration } from '../../../src/pulsar/client/consumer/consumer-registration.js';
+import { encodeSend } from '../../../src/pulsar/client/protocol/frames.js';
 import { SocketClock } from '../../support/fakes/wire-server.js';
 import { openClient } from '../../support/fixtures/fault-clients.js';
 import { receive, texts } from '../../support/received.js';

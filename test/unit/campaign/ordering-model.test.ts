@@ -1,6 +1,6 @@
 // The ordering model detects a violation of each rule, and shrinks failing programs.
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Entry } from '../../../src/broker/log/entry.js';
+import { Entry } from '../../../src/pulsar/broker/log/entry.js';
 import { programOf } from '../../campaign/ordering-model/generator.js';
 import { Observer } from '../../campaign/ordering-model/observer.js';
 import { MODES, isCalm, type Ending, type Program } from '../../campaign/ordering-model/program.js';

@@ -24,7 +24,7 @@ import {
 import { Handler, Subscribe } from 'pulsework/decorators';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { readHandlerClass } from '../../../src/runtime/plan/handler-classes.js';
+import { readHandlerClass } from '../../../src/handlers/plan/handler-classes.js';
 import { outcomeOfEach } from '../../support/outcome-of-each.js';
 
 const schema = z.object({ id: z.string() });

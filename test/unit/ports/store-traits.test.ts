@@ -2,7 +2,7 @@
 import pg from 'pg';
 import { expect, it } from 'vitest';
 import { builtInTraitsOf } from '../../../src/ports/store-traits.js';
-import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
 import { sqliteWorkflowStore } from '../../../src/sqlite.js';
 import { resolvePostgresOptions } from '../../../src/stores/postgres/database/postgres-options.js';
@@ -14,7 +14,7 @@ import { FakeClock } from '../../../src/testing/faults/fake-clock.js';
 import { SimulatedDatabase } from '../../../src/testing/faults/simulated-database.js';
 import { StepRunTracker } from '../../../src/testing/workflow/step-run-tracker.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';
-import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
+import { withPayloadCodec } from '../../../src/workflow/storage/encoded-store.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 
 // No test opens a store, so the pool never connects and the file is never created.

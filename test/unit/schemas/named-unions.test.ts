@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { avroCodec, avroFormat } from '../../../src/avro.js';
-import { loadAutoCodec } from '../../../src/operations/installed-codec.js';
+import { loadAutoCodec } from '../../../src/schemas/installed-codec.js';
 import { autoCodec, keyValueCodec, stringCodec } from '../../../src/schemas.js';
 import * as scalars from '../../../src/schemas/scalar-values.js';
 import * as warnings from '../../../src/system/process-warning.js';

@@ -2,7 +2,7 @@
 import { success, topic } from 'pulsework';
 import { memoryOutbox } from 'pulsework/testing';
 import { expect, it } from 'vitest';
-import { toRecordedOutcome } from '../../../src/core/records/recorded-outcome.js';
+import { toRecordedOutcome } from '../../../src/core/formats/recorded-outcome.js';
 import { runWithTx } from '../../../src/system/transaction-run.js';
 
 const DONE = toRecordedOutcome(success(), []);

@@ -2,7 +2,7 @@
 import Database from 'libsql';
 import { sqliteWorkflowStore } from 'pulsework/sqlite';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { WorkflowFilter } from '../../../src/ports/workflow-store.js';
+import type { WorkflowFilter } from '../../../src/ports/workflow/workflow-store.js';
 import { toSqliteConnection, type SqliteStatement } from '../../../src/stores/sqlite/database/sqlite-driver.js';
 import { searchWorkflowPage } from '../../../src/stores/sqlite/application/workflow-search.js';
 import { FIRST_MS, storedRecord } from '../../support/workflow/stored-workflows.js';

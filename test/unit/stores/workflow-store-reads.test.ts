@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'libsql';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createInitialState } from '../../../src/ports/workflow-state.js';
-import type { WorkflowEvent, WorkflowRecord, WorkflowStore } from '../../../src/ports/workflow-store.js';
+import { createInitialState } from '../../../src/ports/workflow/workflow-state.js';
+import type { WorkflowEvent, WorkflowRecord, WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { sqliteWorkflowStore } from '../../../src/sqlite.js';
 import {
   createStepJournalEntry,
@@ -13,7 +13,7 @@ import {
   startAndAcquireLease,
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';
-import { toEarlyCancellation } from '../../../src/workflow/records/inbox-item.js';
+import { toEarlyCancellation } from '../../../src/workflow/storage/events/inbox-item.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 
 const KEY = { name: 'job', id: 'a' };

@@ -1,6 +1,6 @@
 // Message ids and workflow values are derived from these digests, so they must never change.
 import { expect, it } from 'vitest';
-import type { WorkflowRecord } from '../../../src/ports/workflow-store.js';
+import type { WorkflowRecord } from '../../../src/ports/workflow/workflow-store.js';
 import { sha256 } from '../../../src/system/sha256.js';
 import { replyRunNumberOf } from '../../../src/workflow/events/run-identity.js';
 

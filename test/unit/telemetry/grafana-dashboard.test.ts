@@ -2,7 +2,7 @@
 import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import { MeterProvider } from '@opentelemetry/sdk-metrics';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ALERT_RULES } from '../../../src/cli/templates/alert-rules.js';
+import { ALERT_RULES } from '../../../src/tools/cli/templates/alert-rules.js';
 import { COUNTERS, GAUGES, HISTOGRAMS } from '../../../src/telemetry/instruments.js';
 import { WORKFLOW_METRICS } from '../../../src/telemetry/workflow-instruments.js';
 import { FakeClock } from '../../../src/testing.js';

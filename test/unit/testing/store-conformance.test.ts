@@ -1,6 +1,6 @@
 // The conformance cases for optional features fail on a store that has the feature, but gets it wrong.
 import { expect, it } from 'vitest';
-import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { PARTIAL_READ_CASES } from '../../../src/testing/conformance/workflow-store/workflow-store-partial-read-cases.js';
 import { QUERY_AND_RETENTION_CASES } from '../../../src/testing/conformance/workflow-store/workflow-store-reading-cases.js';
 import { memoryWorkflowStore } from '../../../src/workflow.js';

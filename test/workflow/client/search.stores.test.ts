@@ -4,7 +4,10 @@ import { embedded } from 'pulsework/embedded';
 import { WorkflowClient, type WorkflowRecord } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { WorkflowOperations, type WorkflowSearch } from '../../../src/operations/workflows/workflow-operations.js';
+import {
+  WorkflowOperations,
+  type WorkflowSearch,
+} from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { onEveryStore } from '../../support/workflow/every-store.js';
 import { FIRST_MS, storedRecord } from '../../support/workflow/stored-workflows.js';
 

@@ -4,7 +4,7 @@ import type { TestFleet } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, scheduledTime, startOn, workflowContract } from 'pulsework/workflow';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { performAction } from '../../../src/operations/workflows/actions.js';
+import { performAction } from '../../../src/tools/operations/workflows/actions.js';
 import { running, startFleet } from '../../stories/support/story.js';
 
 const job = { name: 'job', version: 1, input: z.unknown() };

@@ -4,7 +4,7 @@ import { minutes, seconds } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { crashCountOf } from '../../../src/workflow/records/crash-counts.js';
+import { crashCountOf } from '../../../src/workflow/storage/runs/crash-counts.js';
 import { COMMIT_BY_VERSION, LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
 import { releasedPackage } from '../../support/workflow/released-package.js';

@@ -11,7 +11,7 @@ import {
 } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import { isInternalRecord } from '../../../src/workflow/records/record-kinds.js';
+import { isInternalRecord } from '../../../src/workflow/storage/internal/record-kinds.js';
 
 const before = defineWorkflow({
   name: 'job',

@@ -19,7 +19,7 @@ import { sqliteOutbox, sqliteWorkflowStore } from 'pulsework/sqlite';
 import { Workflows, defineWorkflow, type WorkflowStore } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { workflowKeyFindings } from '../../../src/operations/doctor/workflow-key-findings.js';
+import { workflowKeyFindings } from '../../../src/tools/operations/doctor/workflow-key-findings.js';
 import { PostgresDatabase } from '../../../src/stores/postgres/database/postgres-database.js';
 import { PostgresIdempotencyStore } from '../../../src/stores/postgres/idempotency/postgres-idempotency-store.js';
 import { SqliteIdempotencyStoreImpl } from '../../../src/stores/sqlite/application/sqlite-idempotency-store.js';

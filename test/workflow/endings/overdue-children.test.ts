@@ -3,7 +3,7 @@ import { fixedBackoff, minutes, seconds } from 'pulsework';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { Runs } from '../../../src/workflow/records/runs.js';
+import { Runs } from '../../../src/workflow/storage/runs/runs.js';
 import { running, startFleet } from '../../stories/support/story.js';
 import { publishingClient } from '../../support/workflow/published-calls.js';
 

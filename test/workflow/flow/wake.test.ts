@@ -10,7 +10,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
+import { buildWorkflowSpans } from '../../../src/tools/operations/workflows/spans.js';
 import { gate } from '../../support/workflow/fleet-tools.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 

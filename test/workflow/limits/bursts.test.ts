@@ -4,7 +4,7 @@ import { defineWorkflow, memoryWorkflowStore, type WorkflowLimits, type Workflow
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import type { LimiterState } from '../../../src/workflow/limits/limiter-state.js';
-import { recordKindOf } from '../../../src/workflow/records/record-kinds.js';
+import { recordKindOf } from '../../../src/workflow/storage/internal/record-kinds.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 

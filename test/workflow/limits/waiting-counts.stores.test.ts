@@ -1,7 +1,7 @@
 // Every store counts the workflows that wait for a worker or a limit, and those ahead of a queued one.
 import { expect } from 'vitest';
-import type { WorkflowWait } from '../../../src/core/records/workflow-journal.js';
-import type { WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowWait } from '../../../src/core/formats/workflow-journal.js';
+import type { WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import { onEveryStore } from '../../support/workflow/every-store.js';
 
 interface Standing {

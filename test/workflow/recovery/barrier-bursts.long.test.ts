@@ -1,10 +1,10 @@
 // A burst of waits after an outage outnumbers the barriers that a process publishes at once, and those that it remembers.
 import { expect, it, onTestFinished } from 'vitest';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { seconds } from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
-import { BarrierPublisher } from '../../../src/workflow/client/barrier-publisher.js';
-import { QueuedCalls } from '../../../src/workflow/intake/queued-calls.js';
+import { BarrierPublisher } from '../../../src/workflow/client/control-publisher.js';
+import { QueuedCalls } from '../../../src/workflow/intake/topic-catch-up.js';
 import { memoryRecords } from '../../support/workflow/memory-records.js';
 import { SILENT_LOGGER } from '../../support/workflow/worker-parts.js';
 

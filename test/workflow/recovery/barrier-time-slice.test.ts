@@ -7,7 +7,11 @@ import { startApplication } from '../../../src/operations.js';
 import { FakeClock } from '../../../src/testing.js';
 import { defineWorkflow, memoryWorkflowStore } from '../../../src/workflow.js';
 import { eventTopic, type EventMessage } from '../../../src/workflow/events/event-message.js';
-import { WAKE_UP_TIME, createBarrierEvent, createReceiptBarrier } from '../../../src/workflow/records/barrier-event.js';
+import {
+  WAKE_UP_TIME,
+  createBarrierEvent,
+  createReceiptBarrier,
+} from '../../../src/workflow/storage/events/barrier-event.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { SILENT_LOGGER } from '../../support/workflow/worker-parts.js';
 

@@ -6,7 +6,7 @@ import { FakeClock } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, type ExtendedFlow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { problemLog } from '../../support/problem-log.js';
 import { LeapingClock } from '../../support/workflow/leaping-clock.js';
 import { sqliteLedger } from '../../support/workflow/sqlite-ledger.js';

@@ -29,7 +29,7 @@ import {
   workflowEvents,
 } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { STEP_ADDRESS_PROPERTY } from '../../../src/core/records/step-address.js';
+import { STEP_ADDRESS_PROPERTY } from '../../../src/core/formats/step-address.js';
 import { INPUT, Order, START, charger, charges, type Charge } from '../../support/workflow/charging.js';
 
 it('a transactional handler replies to a remote step in the transaction of its acknowledgement', async () => {

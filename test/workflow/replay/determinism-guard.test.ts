@@ -13,7 +13,7 @@ import {
 } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { ClientOnlyWorkflows } from '../../../src/operations/client-only-workflows.js';
+import { ClientOnlyWorkflows } from '../../../src/tools/operations/client-only-workflows.js';
 import { running, startFleet } from '../../stories/support/story.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 

@@ -7,7 +7,7 @@ import {
   JOURNAL_FORMAT_VERSION,
   createFormatVersionEntry,
   readFormatVersion,
-} from '../../../src/core/records/workflow-journal.js';
+} from '../../../src/core/formats/workflow-journal.js';
 import { eventually, onEveryStore, type Fleet } from '../../support/workflow/every-store.js';
 import { FORMAT_1_WORKFLOWS } from '../../support/workflow/format-1-workflows.js';
 

@@ -5,9 +5,9 @@ import { postgresWorkflowStore } from 'pulsework/postgres';
 import { WorkflowClient, Workflows, defineWorkflow } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { performBulkAction } from '../../../src/operations/workflows/bulk-actions.js';
-import { selectWorkflows } from '../../../src/operations/workflows/bulk-selection.js';
-import { WorkflowOperations } from '../../../src/operations/workflows/workflow-operations.js';
+import { performBulkAction } from '../../../src/tools/operations/workflows/bulk-actions.js';
+import { selectWorkflows } from '../../../src/tools/operations/workflows/bulk-selection.js';
+import { WorkflowOperations } from '../../../src/tools/operations/workflows/workflow-operations.js';
 import { ids } from '../../stories/support/story.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 

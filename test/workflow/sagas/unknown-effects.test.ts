@@ -2,7 +2,7 @@
 import { dependencyDown, minutes, poison, retry, seconds } from 'pulsework';
 import { memoryWorkflowStore, type ExtendedFlow, type ExtendedStep, type StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
-import { describeRerun } from '../../../src/operations/workflows/rerun-warnings.js';
+import { describeRerun } from '../../../src/tools/operations/workflows/rerun-warnings.js';
 import { running, startFleet } from '../../stories/support/story.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
 import { storeWith } from '../../support/workflow/store-with.js';

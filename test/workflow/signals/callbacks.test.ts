@@ -4,7 +4,7 @@ import { testWorkflow } from 'pulsework/testing';
 import { defineWorkflow, resolveOn, signalOn, workflowTimeline, type ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
+import { buildWorkflowSpans } from '../../../src/tools/operations/workflows/spans.js';
 
 const events = topic('events', { payload: z.object({ key: z.string(), n: z.number() }) });
 const triggers = [resolveOn(events, { callback: 'reply', key: ({ payload }) => payload.key })];

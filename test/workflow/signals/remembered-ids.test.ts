@@ -4,7 +4,7 @@ import { testRuntime } from 'pulsework/testing';
 import { defineWorkflow, memoryWorkflowStore, stepResult, workflowEvents } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { MAX_CONSUMED_EVENT_IDS } from '../../../src/ports/workflow-state.js';
+import { MAX_CONSUMED_EVENT_IDS } from '../../../src/ports/workflow/workflow-state.js';
 
 it('a repeated signal is ignored after many remote steps and continueAsNew', async () => {
   const entries = topic<number>('entries');

@@ -4,7 +4,7 @@ import { replayHistory, testWorkflow } from 'pulsework/testing';
 import { Workflow, defineWorkflow, stepResult, workflowContract, type ExtendedFlow } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
+import { buildWorkflowSpans } from '../../../src/tools/operations/workflows/spans.js';
 import { readEvents, shownChunks, valuesAndResets } from '../../support/workflow/stream-tools.js';
 
 const contract = workflowContract({

@@ -4,7 +4,7 @@ import { embedded } from 'pulsework/embedded';
 import { defineWorkflow, stepResult, type IdReusePolicy, type ExtendedHandle } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { performAction } from '../../../src/operations/workflows/actions.js';
+import { performAction } from '../../../src/tools/operations/workflows/actions.js';
 import { NO_SCANS, define, publishEvent, withOutage } from '../../support/workflow/fleet-tools.js';
 import { codeOf } from '../../support/workflow/ledger-workflow.js';
 import { storeWith } from '../../support/workflow/store-with.js';

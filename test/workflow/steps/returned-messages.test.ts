@@ -15,7 +15,7 @@ import {
 } from 'pulsework/workflow';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { z } from 'zod';
-import { buildWorkflowSpans } from '../../../src/operations/workflows/spans.js';
+import { buildWorkflowSpans } from '../../../src/tools/operations/workflows/spans.js';
 import { running, startFleet } from '../../stories/support/story.js';
 import { testCodec } from '../../support/workflow/test-codec.js';
 import { charged, entriesOf, ledger, pay, refunded } from './ledger-kit.js';

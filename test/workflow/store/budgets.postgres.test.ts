@@ -14,7 +14,7 @@ import {
 } from 'pulsework/workflow';
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { sleep } from '../../../src/core/base/waits.js';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { Lockstep } from '../../support/servers/postgres/lockstep.js';
 import type { PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
 import { test } from '../../support/servers/postgres/private-postgres.js';

@@ -3,7 +3,7 @@ import { minutes } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
 import { addBuiltInTraits } from '../../../src/ports/store-traits.js';
-import type { WorkflowKey } from '../../../src/ports/workflow-store.js';
+import type { WorkflowKey } from '../../../src/ports/workflow/workflow-store.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
 import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';

@@ -3,12 +3,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect } from 'vitest';
-import type { AcquiredWorkflow } from '../../../src/ports/workflow-store.js';
+import type { AcquiredWorkflow } from '../../../src/ports/workflow/workflow-store.js';
 import {
   createWorkflowWrite,
   startAndAcquireLease,
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 import { WorkflowOutboxRelay, type RelayOptions } from '../../../src/workflow/worker/publish/relay.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { scattered } from '../../support/seeded.js';

@@ -8,7 +8,7 @@ import {
   createWorkflowWrite,
   startAndAcquireLease,
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
-import { isBuffered } from '../../../src/workflow/records/stored-records.js';
+import { isBuffered } from '../../../src/workflow/storage/stored-records.js';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
 
 const SIGNAL = { kind: 'signal', name: 'paid', eventId: 'paid' } as const;

@@ -2,7 +2,7 @@
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import type { WorkflowStore } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
-import type { WorkflowWrite } from '../../../src/ports/workflow-store.js';
+import type { WorkflowWrite } from '../../../src/ports/workflow/workflow-store.js';
 import {
   LEASE_REQUEST,
   NEW_WORKFLOW,

@@ -2,7 +2,7 @@
 import { days, minutes, topic } from 'pulsework';
 import { signalOn } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import { limiterPagesOf } from '../../../src/workflow/records/record-kinds.js';
+import { limiterPagesOf } from '../../../src/workflow/storage/internal/record-kinds.js';
 import {
   deploy,
   forever,

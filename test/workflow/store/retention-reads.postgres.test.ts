@@ -1,13 +1,13 @@
 // Retention reads only what it needs to decide.
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { expect, onTestFinished } from 'vitest';
-import type { WorkflowKey, WorkflowStore } from '../../../src/ports/workflow-store.js';
+import type { WorkflowKey, WorkflowStore } from '../../../src/ports/workflow/workflow-store.js';
 import {
   LEASE_REQUEST,
   NEW_WORKFLOW,
   createWorkflowWrite,
 } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 import { purgeExpiredWorkflows } from '../../../src/workflow/worker/retention.js';
 import { nodesOf, openExplainingPool } from '../../campaign/query-plans/explaining-pool.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';

@@ -3,7 +3,7 @@ import type pg from 'pg';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import { expect, onTestFinished, vi } from 'vitest';
-import type { HintedWorkflowReader } from '../../../src/ports/omitted-values.js';
+import type { HintedWorkflowReader } from '../../../src/ports/workflow/omitted-values.js';
 import { databaseOf } from '../../../src/ports/store-database.js';
 import { beginWithLocksSql } from '../../../src/stores/postgres/database/locked-statement.js';
 import { toWorkflowIndexKey } from '../../../src/stores/postgres/workflows/workflow-rows.js';

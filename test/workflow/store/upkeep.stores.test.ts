@@ -10,13 +10,13 @@ import {
 } from 'pulsework/workflow';
 import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
-import { workflowKeyFindings } from '../../../src/operations/doctor/workflow-key-findings.js';
-import { withPayloadCodec } from '../../../src/workflow/records/encoded-store.js';
+import { workflowKeyFindings } from '../../../src/tools/operations/doctor/workflow-key-findings.js';
+import { withPayloadCodec } from '../../../src/workflow/storage/encoded-store.js';
 import { isPostgresRun } from '../../support/workflow/every-store.js';
 import { storeWith } from '../../support/workflow/store-with.js';
 import { storedRecord } from '../../support/workflow/stored-workflows.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 
 const base = { version: 1, input: z.string() };
 const payment = defineWorkflow({ ...base, name: 'payment', run: async () => 'paid' });

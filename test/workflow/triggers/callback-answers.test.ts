@@ -4,8 +4,8 @@ import { testFleet } from 'pulsework/testing';
 import { memoryWorkflowStore, resolveOn, signalOn, type WorkflowDefinition } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { triggerControllersOf, triggerRecordKey } from '../../../src/workflow/intake/trigger-forwarding.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { triggerControllersOf, triggerRecordKey } from '../../../src/workflow/triggers/trigger-forwarding.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 import { main } from '../../support/workflow/deploys.js';
 
 type KeyOf = (message: { key: string | undefined }) => string | SkipOutcome;

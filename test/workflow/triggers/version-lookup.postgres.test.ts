@@ -1,8 +1,8 @@
 // Before each trigger message, a worker looks for newer versions of the workflow. PostgreSQL plans that search each time.
 import { expect, onTestFinished } from 'vitest';
 import { postgresWorkflowStore } from '../../../src/postgres.js';
-import { triggerControllersOf, triggerRecordKey } from '../../../src/workflow/intake/trigger-forwarding.js';
-import { WorkflowRecords } from '../../../src/workflow/records/workflow-records.js';
+import { triggerControllersOf, triggerRecordKey } from '../../../src/workflow/triggers/trigger-forwarding.js';
+import { WorkflowRecords } from '../../../src/workflow/storage/workflow-records.js';
 import { nodesOf, openExplainingPool } from '../../campaign/query-plans/explaining-pool.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';
 

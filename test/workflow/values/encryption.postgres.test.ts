@@ -27,7 +27,7 @@ import {
 } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow-store.js';
+import { WORKFLOW_STORE_METHODS } from '../../../src/ports/workflow/workflow-store.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { callApi } from '../../support/dashboard-api.js';
 import { test } from '../../support/servers/postgres/postgres-test.js';

@@ -1,6 +1,6 @@
 // SQL for the attempt table. Implements the transitions in core/attempt-records.ts for records shared by several
 // processes.
-import type { AttemptState } from '../../../core/records/attempt-records.js';
+import type { AttemptState } from '../../../core/formats/attempt-records.js';
 import type { PostgresQuerier, PostgresRow } from '../database/postgres-client.js';
 import type { PostgresConnection } from '../database/postgres-connection.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';

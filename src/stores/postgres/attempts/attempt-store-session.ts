@@ -1,7 +1,7 @@
 // The attempt store's dedicated connection. Other workers consider this process alive while it is open. If it breaks, a
 // new connection immediately takes over the running attempts.
 import { RemoteClockEstimate } from '../../../core/base/remote-clock-estimate.js';
-import { Alarm } from '../../../core/base/timers.js';
+import { Alarm } from '../../../core/base/async/timers.js';
 import type { AttemptStatements } from './attempt-statements.js';
 import { readServerTimeMs } from '../database/database-inspection.js';
 import {

@@ -1,7 +1,7 @@
 // A PostgreSQL AttemptStore shared by several processes. An open connection shows that a process is alive, and any
 // process can recover the attempts of a dead one. Concurrent calls are batched.
-import type { AttemptEnd, AttemptStart } from '../../../core/records/attempt-records.js';
-import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
+import type { AttemptEnd, AttemptStart } from '../../../core/formats/attempt-records.js';
+import { RefCountedResource } from '../../../core/formats/ref-counted-resource.js';
 import { rowToAttemptRecord } from '../../../ports/attempt-row.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../../ports/attempt-store.js';
 import { STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';

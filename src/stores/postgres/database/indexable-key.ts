@@ -1,6 +1,6 @@
 // Encodes keys for indexed columns, which PostgreSQL limits to 2,704 bytes.
 import { hash } from 'node:crypto';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 
 const MAX_UNHASHED_KEY_BYTES = 2_000;
 

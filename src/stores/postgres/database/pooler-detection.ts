@@ -1,6 +1,6 @@
 // Detects a proxy that shares server sessions between clients, such as PgBouncer in transaction mode. Behind one,
 // session settings, advisory locks, LISTEN and named prepared statements are unsafe. Detection changes no session state.
-import { releaseOnArrival, endsWithin } from '../../../core/base/waits.js';
+import { releaseOnArrival, endsWithin } from '../../../core/base/async/waits.js';
 import type { ConnectionSource } from './connection-source.js';
 import type { PostgresQuerier } from './postgres-client.js';
 import type { PostgresConnection } from './postgres-connection.js';

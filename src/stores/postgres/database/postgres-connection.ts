@@ -2,7 +2,7 @@
 // answering or turns read-only, and the server ends a transaction whose worker stops talking.
 import { toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
-import { PollingLoop } from '../../../core/base/timers.js';
+import { PollingLoop } from '../../../core/base/async/timers.js';
 import type { Clock } from '../../../ports/clock.js';
 import { HEARTBEAT_SQL, mayCommit, type AbandonedWrites } from './commit-safety.js';
 import { cancelStatement, closeSocket, queryTimeoutMsOf, runningSql, type PgClient } from './pg-driver.js';

@@ -1,7 +1,7 @@
 // Runs statements on the user's pool. Migrates the Pulsework schema before first use, and retries statements that
 // conflict with another transaction.
 import { PulseworkError, toError } from '../../../core/base/errors.js';
-import { sleep } from '../../../core/base/waits.js';
+import { sleep } from '../../../core/base/async/waits.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { DatabaseInspection, StoreDatabase } from '../../../ports/store-database.js';
 import { isRead } from './commit-safety.js';

@@ -1,6 +1,6 @@
 // SQL for the idempotency table. Each statement can run in the caller's transaction.
-import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import type { RecordedOutcome } from '../../../core/formats/recorded-outcome.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import type { PostgresResult, PostgresRow } from '../database/postgres-client.js';

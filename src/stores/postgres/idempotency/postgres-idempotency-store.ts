@@ -1,5 +1,5 @@
 // A PostgreSQL IdempotencyStore shared by several processes. Uses the database server's clock.
-import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
+import type { RecordedOutcome } from '../../../core/formats/recorded-outcome.js';
 import type {
   ClaimAnswer,
   IdempotencyStore,

@@ -17,7 +17,7 @@
 // A silent transaction can stay open for hours. The leader then withdraws its offer, so that new writers notify, and
 // polls less often for that transaction alone.
 import { hash } from 'node:crypto';
-import { Alarm, type Timers } from '../../../core/base/timers.js';
+import { Alarm, type Timers } from '../../../core/base/async/timers.js';
 import type { PostgresQuerier } from '../database/postgres-client.js';
 import { PERMISSION_DENIED, sqlState } from '../database/postgres-errors.js';
 

@@ -1,7 +1,7 @@
 // SQL for the outbox tables.
 import { hash } from 'node:crypto';
-import { PENDING_ROW_COUNT_LIMIT, type OutboxRecord } from '../../../core/records/outbox-record.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import { PENDING_ROW_COUNT_LIMIT, type OutboxRecord } from '../../../core/formats/outbox-record.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import { noOpenTransactionError } from '../../../ports/outbox-errors.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { lateChannelsOf } from '../database/late-notifications.js';

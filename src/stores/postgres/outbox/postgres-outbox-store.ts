@@ -1,8 +1,8 @@
 // A PostgreSQL OutboxStore shared by several processes. The relay leader holds an advisory lock and runs all its
 // statements on that connection. A leader that crashes or disconnects loses the lock and can no longer write.
 import { ConfigurationError, PulseworkError, toError } from '../../../core/base/errors.js';
-import type { Timers } from '../../../core/base/timers.js';
-import type { OutboxRecord } from '../../../core/records/outbox-record.js';
+import type { Timers } from '../../../core/base/async/timers.js';
+import type { OutboxRecord } from '../../../core/formats/outbox-record.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { COPY_REPAIR_ADVICE, STORE_DATABASE_KEY, type StoreDatabase } from '../../../ports/store-database.js';
 import type { RunStatement } from '../idempotency/idempotency-statements.js';

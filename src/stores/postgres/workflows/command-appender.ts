@@ -1,6 +1,6 @@
 // Appends the commands for one schedule or limiter in call order. Each append locks the record until its commit, so
 // the commands that arrive meanwhile share the next statement.
-import type { WorkflowEvent, WorkflowKey, WorkflowStore } from '../../../ports/workflow-store.js';
+import type { WorkflowEvent, WorkflowKey, WorkflowStore } from '../../../ports/workflow/workflow-store.js';
 import { serializeWorkflowKey } from './workflow-rows.js';
 
 const MAX_COMMANDS_PER_STATEMENT = 500;

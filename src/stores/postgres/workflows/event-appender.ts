@@ -3,9 +3,9 @@
 // `command-appender.ts`, the events have different senders, so one that fails does not fail the later ones.
 import { PulseworkError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
-import { endsWithin } from '../../../core/base/waits.js';
+import { endsWithin } from '../../../core/base/async/waits.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { WorkflowKey, WorkflowStore } from '../../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowStore } from '../../../ports/workflow/workflow-store.js';
 import { MAX_GROUPED_CALL_JSON_LENGTH } from '../database/call-batcher.js';
 import type { QueuedCommand } from './command-appender.js';
 import { serializeWorkflowKey } from './workflow-rows.js';

@@ -1,6 +1,6 @@
 // The one connection on which a workflow store receives notifications. It lies outside the user's pool, and is open only
 // while it has a subscription and the server has room for it.
-import { PollingLoop } from '../../../core/base/timers.js';
+import { PollingLoop } from '../../../core/base/async/timers.js';
 import { HEARTBEAT_SQL } from '../database/commit-safety.js';
 import type { PgPool } from '../database/pg-driver.js';
 import {

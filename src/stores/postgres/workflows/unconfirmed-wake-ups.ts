@@ -1,8 +1,8 @@
 // A notification has no acknowledgement, and its worker may have died or frozen. One query checks that the recently
 // woken workflows were taken, so that the others need not wait for a scan.
 import { seconds } from '../../../core/base/options.js';
-import { Alarm } from '../../../core/base/timers.js';
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import { Alarm } from '../../../core/base/async/timers.js';
+import type { WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import { toWorkflowIndexKey } from './workflow-rows.js';

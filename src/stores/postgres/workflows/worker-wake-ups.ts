@@ -2,9 +2,9 @@
 // workflow types. Senders find the workers by those locks, and check the lock again when they send.
 import { hash, randomInt } from 'node:crypto';
 import { seconds } from '../../../core/base/options.js';
-import { endsWithin } from '../../../core/base/waits.js';
-import type { WakeUpChannel } from '../../../ports/wake-up-channel.js';
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import { endsWithin } from '../../../core/base/async/waits.js';
+import type { WakeUpChannel } from '../../../ports/workflow/wake-up-channel.js';
+import type { WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import { MAX_PAYLOAD_BYTES, type ChannelSubscription, type NotificationListener } from './notification-listener.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import type { TrailingNotification } from '../database/prepared-statements.js';

@@ -1,7 +1,7 @@
 // SQL that retries, forks or deletes one workflow. Each statement returns a row if it took effect.
-import { ENGINE_SIGNAL_NAMES } from '../../../core/records/engine-signals.js';
-import { MAX_CONSUMED_EVENT_IDS } from '../../../ports/workflow-state.js';
-import type { RestoredWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
+import { ENGINE_SIGNAL_NAMES } from '../../../core/formats/engine-signals.js';
+import { MAX_CONSUMED_EVENT_IDS } from '../../../ports/workflow/workflow-state.js';
+import type { RestoredWorkflow, WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import { IS_SINGLE_RUN_ID_SQL } from './workflow-batch-statements.js';

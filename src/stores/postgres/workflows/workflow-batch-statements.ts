@@ -3,7 +3,7 @@
 //
 // A statement that waits for a row lock sees the latest version of that row, but its original snapshot of all other
 // rows. All contended state therefore lives in the workflow row: epoch, version, lease expiry and the last event number.
-import { SINGLE_RUN_EVENT_ID_PATTERNS, MAX_CONSUMED_EVENT_IDS } from '../../../ports/workflow-state.js';
+import { SINGLE_RUN_EVENT_ID_PATTERNS, MAX_CONSUMED_EVENT_IDS } from '../../../ports/workflow/workflow-state.js';
 import { SET_TCP_USER_TIMEOUT_SQL } from '../database/postgres-connection.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import { insertInOrderSql } from '../database/sequence-guard.js';

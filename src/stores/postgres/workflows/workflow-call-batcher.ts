@@ -1,6 +1,6 @@
 // Runs the frequent workflow operations, grouped with those of other workflows.
 import { PulseworkError } from '../../../core/base/errors.js';
-import { endsWithin } from '../../../core/base/waits.js';
+import { endsWithin } from '../../../core/base/async/waits.js';
 import { CallBatcher } from '../database/call-batcher.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';

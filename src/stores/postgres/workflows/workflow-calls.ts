@@ -1,9 +1,9 @@
 // Encodes the arguments of the statements in `workflow-batch-statements.ts`. Times are sent as strings, because JSON has
 // no infinite numbers.
-import { toStorableText } from '../../../core/records/stored-text.js';
-import { hasEnded } from '../../../core/records/workflow-journal.js';
-import type { ClaimOffer, EarlyWrite, LeaseOffer } from '../../../ports/early-calls.js';
-import type { WorkflowState } from '../../../ports/workflow-state.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
+import { hasEnded } from '../../../core/formats/workflow-journal.js';
+import type { ClaimOffer, EarlyWrite, LeaseOffer } from '../../../ports/workflow/early-calls.js';
+import type { WorkflowState } from '../../../ports/workflow/workflow-state.js';
 import type {
   AcquireRequest,
   WorkflowChange,
@@ -11,7 +11,7 @@ import type {
   WorkflowKey,
   WorkflowStore,
   WorkflowWrite,
-} from '../../../ports/workflow-store.js';
+} from '../../../ports/workflow/workflow-store.js';
 import { MAX_GROUPED_CALL_JSON_LENGTH, type GroupedCall } from '../database/call-batcher.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import type { PostgresRow } from '../database/postgres-client.js';

@@ -4,9 +4,9 @@
 // its own, which flushes nothing. Listeners share an advisory lock, from which a sender learns whether anybody waits.
 import { hash } from 'node:crypto';
 import { seconds } from '../../../core/base/options.js';
-import { PollingLoop } from '../../../core/base/timers.js';
-import type { ChangeChannel } from '../../../ports/workflow-changes.js';
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import { PollingLoop } from '../../../core/base/async/timers.js';
+import type { ChangeChannel } from '../../../ports/workflow/workflow-changes.js';
+import type { WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import { MAX_PAYLOAD_BYTES, type ChannelSubscription, type NotificationListener } from './notification-listener.js';
 import { HEARTBEAT_INTERVAL_MS } from '../database/postgres-connection.js';
 import type { PostgresRow } from '../database/postgres-client.js';

@@ -1,13 +1,13 @@
 // Converts between workflow rows and store values. JSON is stored in text columns, so custom JSON type parsers in the
 // user's driver have no effect.
 import { countLoadedBytes } from '../../../core/base/loaded-bytes.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import type {
   JournalEntry,
   JournalError,
   WorkflowStatus,
   WorkflowWait,
-} from '../../../core/records/workflow-journal.js';
+} from '../../../core/formats/workflow-journal.js';
 import type {
   ExpiredSignal,
   InboxEvent,
@@ -16,9 +16,9 @@ import type {
   WorkflowKey,
   WorkflowRecord,
   WorkflowSnapshot,
-} from '../../../ports/workflow-store.js';
-import type { HintedWorkflowRecord } from '../../../ports/omitted-values.js';
-import type { WorkflowState } from '../../../ports/workflow-state.js';
+} from '../../../ports/workflow/workflow-store.js';
+import type { HintedWorkflowRecord } from '../../../ports/workflow/omitted-values.js';
+import type { WorkflowState } from '../../../ports/workflow/workflow-state.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 

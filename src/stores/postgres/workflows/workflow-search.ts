@@ -1,10 +1,10 @@
 // Lists workflows. The planner assumes that an attribute's matches are spread evenly over time, and would read every
 // newer workflow to find an old batch. A search therefore tries the attribute's index and the order of creation in turn,
 // with a growing budget, and costs a small multiple of the better one.
-import { toStorableText } from '../../../core/records/stored-text.js';
-import { WORKFLOW_STATUSES } from '../../../core/records/workflow-journal.js';
-import type { HintedWorkflowFilter } from '../../../ports/omitted-values.js';
-import type { WorkflowFilter } from '../../../ports/workflow-store.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
+import { WORKFLOW_STATUSES } from '../../../core/formats/workflow-journal.js';
+import type { HintedWorkflowFilter } from '../../../ports/workflow/omitted-values.js';
+import type { WorkflowFilter } from '../../../ports/workflow/workflow-store.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import {

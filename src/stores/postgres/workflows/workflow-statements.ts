@@ -7,8 +7,8 @@ import type {
   WorkflowKey,
   WorkflowRecord,
   WorkflowStore,
-} from '../../../ports/workflow-store.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+} from '../../../ports/workflow/workflow-store.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import { toIndexableKey } from '../database/indexable-key.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';
 import { HAS_INBOX_SQL, SKIP_FLUSH_SQL, wakeForEventSql } from './workflow-batch-statements.js';

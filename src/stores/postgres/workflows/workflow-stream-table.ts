@@ -1,7 +1,7 @@
 // Reads the batches of workflow streams. The table is optional: a database that an administrator has not migrated yet
 // still runs workflows without streams.
 import { PulseworkError } from '../../../core/base/errors.js';
-import type { StoredStreamBatch, StreamBatch } from '../../../ports/workflow-store.js';
+import type { StoredStreamBatch, StreamBatch } from '../../../ports/workflow/workflow-store.js';
 import type { PostgresRow } from '../database/postgres-client.js';
 import type { PostgresDatabase } from '../database/postgres-database.js';
 import { quoteIdentifier } from '../database/postgres-migrations.js';

@@ -1,6 +1,6 @@
 // SQL for the attempt table. Implements the transitions in core/attempt-records.ts. Call each method in a transaction.
-import type { AttemptState } from '../../../core/records/attempt-records.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import type { AttemptState } from '../../../core/formats/attempt-records.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import { rowToAttemptRecord } from '../../../ports/attempt-row.js';
 import type { AttemptRecord } from '../../../ports/attempt-store.js';
 import type { SqliteConnection, SqliteStatement } from '../database/sqlite-driver.js';

@@ -1,7 +1,7 @@
 // A SQLite AttemptStore for one process at a time. Calls in the same event loop turn share a transaction.
 import { PulseworkError } from '../../../core/base/errors.js';
-import type { AttemptEnd, AttemptStart } from '../../../core/records/attempt-records.js';
-import { RefCountedResource } from '../../../core/records/ref-counted-resource.js';
+import type { AttemptEnd, AttemptStart } from '../../../core/formats/attempt-records.js';
+import { RefCountedResource } from '../../../core/formats/ref-counted-resource.js';
 import type { AttemptRecord, AttemptStore, AttemptStoreSummary } from '../../../ports/attempt-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';
 import { SqliteAttemptStatements, type StoreLockHolder, type AttemptUpsert } from './sqlite-attempt-statements.js';

@@ -1,6 +1,6 @@
 // SQL for the idempotency table. Call each method in a transaction, which may be the user's.
-import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import type { RecordedOutcome } from '../../../core/formats/recorded-outcome.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import type { ClaimAnswer, OutcomeRewrite, RecordMatch } from '../../../ports/idempotency-store.js';
 import type { SqliteConnection, SqliteStatement } from '../database/sqlite-driver.js';
 

@@ -1,5 +1,5 @@
 // A SQLite IdempotencyStore that processes on one host can share.
-import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
+import type { RecordedOutcome } from '../../../core/formats/recorded-outcome.js';
 import type {
   ClaimAnswer,
   IdempotencyStore,

@@ -3,8 +3,8 @@ import {
   PENDING_ROW_COUNT_LIMIT,
   nextOutboxSequenceId,
   type OutboxRecord,
-} from '../../../core/records/outbox-record.js';
-import { takeRowsUntilBytesReached } from '../../../core/records/outbox-size.js';
+} from '../../../core/formats/outbox-record.js';
+import { takeRowsUntilBytesReached } from '../../../core/formats/outbox-size.js';
 import type { ClaimedRow, OutboxLead, OutboxRow, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';

@@ -1,8 +1,8 @@
 // An OutboxStore in the user's SQLite database, shared by processes on one host. The relay leader holds a lease and
 // checks it in every transaction. A dead process's lease is ignored.
 import { PulseworkError } from '../../../core/base/errors.js';
-import type { OutboxRecord } from '../../../core/records/outbox-record.js';
-import { toStorableText } from '../../../core/records/stored-text.js';
+import type { OutboxRecord } from '../../../core/formats/outbox-record.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
 import { noOpenTransactionError } from '../../../ports/outbox-errors.js';
 import type { ClaimedRow, OutboxLead, OutboxStore, OutboxSummary, RefusedRow } from '../../../ports/outbox-store.js';
 import type { ProcessTable } from '../../../ports/process-table.js';

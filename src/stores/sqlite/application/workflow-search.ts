@@ -1,7 +1,7 @@
 // SQL that lists workflows. Queries block the event loop, so each one names its index and reads a bounded range of it.
-import { toStorableText } from '../../../core/records/stored-text.js';
-import type { HintedWorkflowFilter } from '../../../ports/omitted-values.js';
-import type { WorkflowFilter } from '../../../ports/workflow-store.js';
+import { toStorableText } from '../../../core/formats/stored-text.js';
+import type { HintedWorkflowFilter } from '../../../ports/workflow/omitted-values.js';
+import type { WorkflowFilter } from '../../../ports/workflow/workflow-store.js';
 import type { SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 
 /** The most workflows that one query checks for attributes. */

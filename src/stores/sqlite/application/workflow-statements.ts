@@ -1,10 +1,10 @@
 // SQL for the workflow tables. Call each method in a transaction. Values are stored as JSON, with separate columns for
 // searchable fields.
-import { fromStorableText, toStorableText } from '../../../core/records/stored-text.js';
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import { readStreamPage, takeUpToBytes } from '../../../ports/partial-reads.js';
-import { WAIT_REASONS, sumCountedRows, type CountedGroup } from '../../../ports/workflow-counts.js';
-import type { WorkflowCount } from '../../../ports/workflow-progress.js';
+import { fromStorableText, toStorableText } from '../../../core/formats/stored-text.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
+import { readStreamPage, takeUpToBytes } from '../../../ports/workflow/partial-reads.js';
+import { WAIT_REASONS, sumCountedRows, type CountedGroup } from '../../../ports/workflow/workflow-counts.js';
+import type { WorkflowCount } from '../../../ports/workflow/workflow-progress.js';
 import type {
   DueQuestion,
   DueWorkflow,
@@ -23,8 +23,8 @@ import type {
   WorkflowRecord,
   WorkflowSnapshot,
   WorkflowStore,
-} from '../../../ports/workflow-store.js';
-import { SINGLE_RUN_EVENT_ID_PATTERNS, type WorkflowState } from '../../../ports/workflow-state.js';
+} from '../../../ports/workflow/workflow-store.js';
+import { SINGLE_RUN_EVENT_ID_PATTERNS, type WorkflowState } from '../../../ports/workflow/workflow-state.js';
 import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement } from '../database/sqlite-driver.js';
 import { ignoreErrors } from '../database/sqlite-errors.js';

@@ -3,7 +3,7 @@
 import type { EncodedMessage, MessageKey } from '../../../core/message/message.js';
 import { NO_PROPERTIES, type MessageProperties } from '../../../core/message/properties.js';
 import type { StoredEntry } from '../../../ports/broker-store.js';
-import type { SchemaInfo } from '../../../core/message/schema-info.js';
+import type { SchemaInfo } from '../../../core/message/schemas/schema-info.js';
 
 const BATCH_FLAG = 1;
 const CHUNK_FLAG = 2;

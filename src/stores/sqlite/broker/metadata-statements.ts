@@ -1,6 +1,6 @@
 // SQL for the metadata store's tables.
 import type { IndexedEntry, IndexKey, IndexRange, MetadataEntry, PathRange } from '../../../ports/metadata-store.js';
-import { compareMetadataNames, childNameOf } from '../../../core/records/metadata-rules.js';
+import { compareMetadataNames, childNameOf } from '../../../core/formats/metadata-rules.js';
 import { createStatementCache } from '../database/prepared-statements.js';
 import type { SqliteConnection, SqliteRow, SqliteStatement, SqliteValue } from '../database/sqlite-driver.js';
 

@@ -1,11 +1,11 @@
 // Watches sequences for new entries. Local appends notify immediately; other processes' appends are found by polling.
-import { formatSequentialPath } from '../../../core/records/metadata-rules.js';
+import { formatSequentialPath } from '../../../core/formats/metadata-rules.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { SequenceWatch } from '../../../ports/metadata-store.js';
 import type { MetadataStatements } from './metadata-statements.js';
 import type { SqliteValue } from '../database/sqlite-driver.js';
-import { runInMicrotask } from '../../../core/base/microtask.js';
-import { PollingLoop } from '../../../core/base/timers.js';
+import { runInMicrotask } from '../../../core/base/async/microtask.js';
+import { PollingLoop } from '../../../core/base/async/timers.js';
 
 export interface SequenceWatchesOptions {
   readonly clock: Clock;

@@ -7,7 +7,7 @@ import {
   compareMetadataNames,
   distinctIndexKeys,
   formatSequentialPath,
-} from '../../../core/records/metadata-rules.js';
+} from '../../../core/formats/metadata-rules.js';
 import type {
   IndexedEntry,
   IndexKey,

@@ -1,7 +1,7 @@
 // Maps SQLite and file system errors to Pulsework codes. Drivers report the result code as a name, as a number, or in
 // the message.
 import { PulseworkError, toError, type ErrorCode } from '../../../core/base/errors.js';
-import { ERROR_CODE_BY_ERRNO, FILE_SYSTEM_ADVICE_BY_CODE } from '../../../core/records/file-system-codes.js';
+import { ERROR_CODE_BY_ERRNO, FILE_SYSTEM_ADVICE_BY_CODE } from '../../../core/formats/file-system-codes.js';
 
 /** The relevant primary result codes. An extended code has its primary code in the low byte. */
 const RESULT_CODE_NAMES: Readonly<Record<number, string>> = {

@@ -1,5 +1,5 @@
 // Observes one call of an `around*` hook and compares its result with the result of `callNext`.
-import { isPromise } from '../../../core/base/is-promise.js';
+import { isPromise } from '../../../core/base/async/is-promise.js';
 import { describeValue, isError } from '../../../core/base/errors.js';
 import { errorMessage, errorName } from '../../../core/outcome/failure-report.js';
 

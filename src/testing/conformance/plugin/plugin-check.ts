@@ -3,7 +3,7 @@ import { describeValue, toError } from '../../../core/base/errors.js';
 import { checkOptions, option, type OptionTable } from '../../../core/base/option-table.js';
 import { OptionChecker } from '../../../core/base/options.js';
 import type { Plugin } from '../../../ports/plugin.js';
-import { orderPlugins } from '../../../runtime/plan/plugin-order.js';
+import { orderPlugins } from '../../../handlers/plan/plugin-order.js';
 import { countResourcesAndListeners } from '../../../system/process-activity.js';
 import { settlePromises } from '../../faults/fake-clock.js';
 import { pluginCases, type PluginCase } from './plugin-cases.js';

@@ -1,12 +1,12 @@
 // Wraps every hook of a plugin and records contract violations.
-import { isPromise } from '../../../core/base/is-promise.js';
+import { isPromise } from '../../../core/base/async/is-promise.js';
 import type { MessageProperties } from '../../../core/message/properties.js';
 import type { Delivery } from '../../../core/handler/delivery.js';
 import { isOutcome, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Creation, Plugin, PublishRequest, ReceiveCall, StepCall } from '../../../ports/plugin.js';
-import { toAddedProperties } from '../../../runtime/base/creation-hooks.js';
-import { toRestoredPayload } from '../../../runtime/hooks/receive-hooks.js';
-import { isDamagedWorkflowEvent } from '../../../runtime/hooks/workflow-event-guard.js';
+import { toAddedProperties } from '../../../handlers/base/creation-hooks.js';
+import { toRestoredPayload } from '../../../handlers/hooks/receive-hooks.js';
+import { isDamagedWorkflowEvent } from '../../../handlers/hooks/workflow-event-guard.js';
 import { HookCallChecker, describeResult, type CallResult } from './hook-call-checker.js';
 
 export interface PluginCheckerOptions {

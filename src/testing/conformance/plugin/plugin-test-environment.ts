@@ -1,17 +1,17 @@
 // The environment of a plugin case: an embedded broker in virtual time, a runtime, and a final leak check.
-import { sleep } from '../../../core/base/waits.js';
+import { sleep } from '../../../core/base/async/waits.js';
 import { fixedBackoff } from '../../../core/outcome/backoff.js';
 import { textCodec } from '../../../core/message/codec.js';
 import type { BatchHandlerFunction } from '../../../core/handler/batch-handler.js';
 import { defineHandler, type HandlerFunction } from '../../../core/handler/handler-definition.js';
 import { topic } from '../../../core/message/topic.js';
-import { EmbeddedBroker } from '../../../broker/embedded-broker.js';
+import { EmbeddedBroker } from '../../../pulsar/broker/embedded-broker.js';
 import type { Plugin } from '../../../ports/plugin.js';
 import type { SettlementReport } from '../../../ports/telemetry.js';
-import { Runtime } from '../../../runtime/runtime.js';
+import { Runtime } from '../../../handlers/runtime.js';
 import { systemClock } from '../../../system/system-clock.js';
 import { memoryMetadataStore } from '../../../stores/memory/memory-metadata-store.js';
-import { embedded } from '../../../transports/embedded/embedded-transport.js';
+import { embedded } from '../../../pulsar/embedded/embedded-transport.js';
 import { FakeClock } from '../../faults/fake-clock.js';
 import { PluginContractChecker } from './plugin-contract-checker.js';
 

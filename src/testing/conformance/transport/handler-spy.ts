@@ -6,7 +6,7 @@ import type { EncodedMessage } from '../../../core/message/message.js';
 import type { SubscriptionType } from '../../../core/message/subscription-spec.js';
 import { success, type Outcome } from '../../../core/outcome/outcome.js';
 import type { Transport } from '../../../ports/transport.js';
-import { Runtime } from '../../../runtime/runtime.js';
+import { Runtime } from '../../../handlers/runtime.js';
 import type { ConformanceWorld } from './conformance-world.js';
 import { expectEqual, expectTrue } from './expectations.js';
 

@@ -1,5 +1,5 @@
 // The type of a workflow store conformance case, and shared fixtures.
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
 import type {
   AcquiredWorkflow,
   NewWorkflow,
@@ -7,7 +7,7 @@ import type {
   WorkflowKey,
   WorkflowStore,
   WorkflowWrite,
-} from '../../../ports/workflow-store.js';
+} from '../../../ports/workflow/workflow-store.js';
 import type { CaseTitleFields } from '../case-titles.js';
 
 /** @advanced */

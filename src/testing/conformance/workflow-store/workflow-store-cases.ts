@@ -1,7 +1,7 @@
 // Conformance cases for WorkflowStore. Run each on an open, empty store. Times are passed in, so no case sleeps.
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import { MAX_CONSUMED_EVENT_IDS } from '../../../ports/workflow-state.js';
-import type { AcquiredWorkflow } from '../../../ports/workflow-store.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
+import { MAX_CONSUMED_EVENT_IDS } from '../../../ports/workflow/workflow-state.js';
+import type { AcquiredWorkflow } from '../../../ports/workflow/workflow-store.js';
 import { withStableTitle, type CaseTitleFields } from '../case-titles.js';
 import {
   SIGNAL_RETENTION,

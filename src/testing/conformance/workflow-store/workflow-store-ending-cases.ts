@@ -1,7 +1,7 @@
 // Conformance cases for the last write of a run, and for restoring and deleting ended workflows.
-import { ENGINE_SIGNAL_NAMES } from '../../../core/records/engine-signals.js';
-import { createInitialState } from '../../../ports/workflow-state.js';
-import type { AcquiredWorkflow, WorkflowEvent } from '../../../ports/workflow-store.js';
+import { ENGINE_SIGNAL_NAMES } from '../../../core/formats/engine-signals.js';
+import { createInitialState } from '../../../ports/workflow/workflow-state.js';
+import type { AcquiredWorkflow, WorkflowEvent } from '../../../ports/workflow/workflow-store.js';
 import { pluck } from '../transport/expectations.js';
 import {
   SIGNAL_RETENTION,

@@ -1,5 +1,5 @@
 // Conformance cases for the calls through which several workers share their work.
-import type { WorkflowNews } from '../../../ports/workflow-store.js';
+import type { WorkflowNews } from '../../../ports/workflow/workflow-store.js';
 import {
   SIGNAL_RETENTION,
   WORKFLOW_KEY,

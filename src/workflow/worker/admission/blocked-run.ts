@@ -1,6 +1,6 @@
 // Ends a blocked run once its grace period is over.
-import { isCommandEntry, unreadableFormatOf, type JournalEntry } from '../../../core/records/workflow-journal.js';
-import { Execution, type ExecutionDependencies } from '../../replay/execution.js';
+import { isCommandEntry, unreadableFormatOf, type JournalEntry } from '../../../core/formats/workflow-journal.js';
+import { Execution, type ExecutionDependencies } from '../../execution/execution.js';
 import { timeoutEntry } from '../commands/workflow-timeout.js';
 
 export type BlockedRunEnd =

@@ -1,16 +1,16 @@
 // Sends the messages, requests and child starts whose rejection has blocked a run, once their values are acceptable.
 import { isHistoryMismatchText } from '../../../core/base/released-texts.js';
-import { withCorrections } from '../../../core/records/corrected-values.js';
-import { createMarker, type JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { OutgoingRow } from '../../../ports/workflow-store.js';
+import { withCorrections } from '../../../core/formats/corrected-values.js';
+import { createMarker, type JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { OutgoingRow } from '../../../ports/workflow/workflow-store.js';
 import { validateStoredValue } from '../../define/runnable-workflow.js';
 import { replayDivergedError } from '../../define/workflow-errors.js';
 import { describeLimitViolation } from '../../events/event-limits.js';
-import type { Command } from '../../replay/command.js';
-import { isChild, type ChildCommand } from '../../replay/commands/child.js';
-import { PublishCommand } from '../../replay/commands/publish.js';
-import { isStep } from '../../replay/commands/step.js';
-import { Execution, type ExecutionDependencies } from '../../replay/execution.js';
+import type { Command } from '../../execution/command.js';
+import { isChild, type ChildCommand } from '../../execution/commands/child.js';
+import { PublishCommand } from '../../execution/commands/publish.js';
+import { isStep } from '../../execution/commands/step.js';
+import { Execution, type ExecutionDependencies } from '../../execution/execution.js';
 import { shortHash } from '../../values/run-values.js';
 import { buildChildStart, buildOutboxRow, type MessageDependencies } from '../commands/command-messages.js';
 import { buildRemoteStepAttempt } from '../commands/remote-steps.js';

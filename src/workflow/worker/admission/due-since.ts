@@ -1,6 +1,6 @@
 // Tells since when a workflow has had work to do. The wake time cannot, because acquiring the lease overwrites it.
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { InboxItem } from '../../records/inbox-item.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { InboxItem } from '../../storage/events/inbox-item.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
 const INPUT_KINDS: readonly InboxItem['kind'][] = ['signal', 'update', 'child-ended', 'step-done', 'step-offer'];

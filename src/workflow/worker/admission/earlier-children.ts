@@ -1,14 +1,14 @@
 // Keeps a new run from beginning while the children of the previous run clean up, because their compensations could
 // undo its work. It polls, since a grandchild reports its end only to its own parent.
 import { minutes, seconds } from '../../../core/base/options.js';
-import { hasEnded } from '../../../core/records/workflow-journal.js';
+import { hasEnded } from '../../../core/formats/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
-import type { WorkflowChange, WorkflowKey } from '../../../ports/workflow-store.js';
+import type { WorkflowChange, WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import { describeKey } from '../../define/workflow-errors.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
-import { itemsOfKind } from '../../records/inbox-item.js';
-import { childrenLeftBy, isChildOf, type LeftChildren } from '../../records/left-children.js';
+import { itemsOfKind } from '../../storage/events/inbox-item.js';
+import { childrenLeftBy, isChildOf, type LeftChildren } from '../../storage/events/left-children.js';
 import { workflowTimeoutMs } from '../commands/workflow-timeout.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 

@@ -1,10 +1,10 @@
 // What an activation does with a delayed run whose code has not begun.
 import type { Clock } from '../../../ports/clock.js';
-import type { WorkflowChange, WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { WorkflowChange, WorkflowKey, WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { limiterKey, sendToLimiter } from '../../limits/limit-protocol.js';
-import { itemsOfKind } from '../../records/inbox-item.js';
-import { createPermitGrantEvent, heldPermits, permitRunIdOf, roundOf } from '../../records/permits.js';
-import { createStartDelayWait } from '../../records/start-options.js';
+import { itemsOfKind } from '../../storage/events/inbox-item.js';
+import { createPermitGrantEvent, heldPermits, permitRunIdOf, roundOf } from '../../storage/internal/permits.js';
+import { createStartDelayWait } from '../../storage/runs/start-options.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
 export interface StartDelayDependencies {

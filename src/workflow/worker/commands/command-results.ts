@@ -1,14 +1,14 @@
 // Builds the entries that end a command without an event: kept results, met conditions and expired timers.
 import { toError } from '../../../core/base/errors.js';
-import type { EntryOfKind } from '../../../core/records/decoded-entry.js';
-import { toRedactedJournalError, type JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { Command } from '../../replay/command.js';
-import type { QuestionSpec } from '../../replay/command-specs.js';
-import { isChild } from '../../replay/commands/child.js';
-import { isStep } from '../../replay/commands/step.js';
-import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
-import type { Execution } from '../../replay/execution.js';
-import { permanentFailureEntry, type TimeAndRandom } from '../../replay/step-end.js';
+import type { EntryOfKind } from '../../../core/formats/decoded-entry.js';
+import { toRedactedJournalError, type JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { Command } from '../../execution/command.js';
+import type { QuestionSpec } from '../../execution/command-specs.js';
+import { isChild } from '../../execution/commands/child.js';
+import { isStep } from '../../execution/commands/step.js';
+import { SignalCommand, SleepCommand } from '../../execution/commands/waits.js';
+import type { Execution } from '../../execution/execution.js';
+import { permanentFailureEntry, type TimeAndRandom } from '../../execution/step-end.js';
 import { extendedTimeoutEntry, replyTimeoutEntry, type PublishOutages } from './remote-steps.js';
 import { stepGraceEndMs } from './workflow-timeout.js';
 

@@ -1,10 +1,10 @@
 // Checks the units of the delays and dates that workflow code has passed. A recorded command keeps its time.
 import { describeMistakenTimes, type Times } from '../../../core/handler/mistaken-time.js';
-import { describeCommand, type Command } from '../../replay/command.js';
-import { PublishCommand } from '../../replay/commands/publish.js';
-import { isStep } from '../../replay/commands/step.js';
-import { SignalCommand, SleepCommand } from '../../replay/commands/waits.js';
-import type { Execution } from '../../replay/execution.js';
+import { describeCommand, type Command } from '../../execution/command.js';
+import { PublishCommand } from '../../execution/commands/publish.js';
+import { isStep } from '../../execution/commands/step.js';
+import { SignalCommand, SleepCommand } from '../../execution/commands/waits.js';
+import type { Execution } from '../../execution/execution.js';
 
 /** Compares with the time that the code sees, so that the run stays blocked however long it waits for a correction. */
 export function blockOnMistakenTimes(execution: Execution, unrecorded: readonly Command[]): void {

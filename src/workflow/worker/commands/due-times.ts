@@ -1,11 +1,11 @@
 // Computes when the open commands of a run need attention, and describes them as the waits of its record.
 import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { hours, minutes } from '../../../core/base/options.js';
-import type { AwaitedPermit, WorkflowWait } from '../../../core/records/workflow-journal.js';
-import { waitFlagsOf, type Command } from '../../replay/command.js';
-import { isChild, type ChildCommand } from '../../replay/commands/child.js';
-import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import type { Execution } from '../../replay/execution.js';
+import type { AwaitedPermit, WorkflowWait } from '../../../core/formats/workflow-journal.js';
+import { waitFlagsOf, type Command } from '../../execution/command.js';
+import { isChild, type ChildCommand } from '../../execution/commands/child.js';
+import { isStep, type StepCommand } from '../../execution/commands/step.js';
+import type { Execution } from '../../execution/execution.js';
 import { nextAttemptAtMs } from './remote-steps.js';
 import { nextDeadlineMs } from './workflow-timeout.js';
 

@@ -1,9 +1,9 @@
 // Lets the items of `flow.map` wait out a backoff without a slot, and keeps their next attempts within its concurrency.
 import { seconds } from '../../../core/base/options.js';
-import { createMarker, type JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { MapSlots } from '../../replay/command-specs.js';
-import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import type { Execution } from '../../replay/execution.js';
+import { createMarker, type JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { MapSlots } from '../../execution/command-specs.js';
+import { isStep, type StepCommand } from '../../execution/commands/step.js';
+import type { Execution } from '../../execution/execution.js';
 
 /** A freed slot needs a newer journal format, which would let one brief failure stop the run after a rollback. */
 const MAX_BACKOFF_WITH_SLOT_MS = seconds(5);

@@ -1,7 +1,7 @@
 // The latest heartbeat of each open step. Heartbeats are stored in the workflow's `waits`, which each write replaces,
 // so a long step does not grow the journal.
-import type { StepHeartbeat, StreamCheckpoint, WorkflowWait } from '../../../core/records/workflow-journal.js';
-import type { Command } from '../../replay/command.js';
+import type { StepHeartbeat, StreamCheckpoint, WorkflowWait } from '../../../core/formats/workflow-journal.js';
+import type { Command } from '../../execution/command.js';
 
 export class StepHeartbeats {
   #waitByCommandIndex: Map<number, WorkflowWait> | undefined;

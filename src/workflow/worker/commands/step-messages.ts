@@ -2,11 +2,11 @@
 //
 // A result that arrives after its timeout may still be replaced by that of a later attempt. The journal holds its
 // messages until the step fails or is compensated, so that a refund is never announced without its charge.
-import { createMarker, type CommandEntry, type JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { OutgoingRow } from '../../../ports/workflow-store.js';
-import type { Command } from '../../replay/command.js';
-import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import type { AttemptEnd } from '../../replay/step-end.js';
+import { createMarker, type CommandEntry, type JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { OutgoingRow } from '../../../ports/workflow/workflow-store.js';
+import type { Command } from '../../execution/command.js';
+import { isStep, type StepCommand } from '../../execution/commands/step.js';
+import type { AttemptEnd } from '../../execution/step-end.js';
 
 /** Both belong in one write. */
 export interface StepMessages {

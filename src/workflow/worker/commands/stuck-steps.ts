@@ -1,9 +1,9 @@
 // Describes the commands of a running execution that wait for an operator.
-import type { JournalEntry, JournalError, LateResult } from '../../../core/records/workflow-journal.js';
-import { toStuckStep, type StuckStep } from '../../records/stuck-commands.js';
-import { stuckRunError } from '../../records/stuck-questions.js';
-import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import type { Execution } from '../../replay/execution.js';
+import type { JournalEntry, JournalError, LateResult } from '../../../core/formats/workflow-journal.js';
+import { toStuckStep, type StuckStep } from '../../storage/runs/stuck-commands.js';
+import { stuckRunError } from '../../storage/runs/stuck-questions.js';
+import { isStep, type StepCommand } from '../../execution/commands/step.js';
+import type { Execution } from '../../execution/execution.js';
 
 /** Returns undefined for a command that is not recorded yet. */
 export function describeStuckStep(

@@ -4,21 +4,21 @@
 // doubt, and the next attempt asks the store. The lock on the key makes that question wait for a commit in flight.
 import { PulseworkError, toError } from '../../../core/base/errors.js';
 import { seconds } from '../../../core/base/options.js';
-import { sleep } from '../../../core/base/waits.js';
+import { sleep } from '../../../core/base/async/waits.js';
 import { dependencyDown, isOutcome, poison } from '../../../core/outcome/outcome.js';
 import type { StopReason } from '../../../core/outcome/stop-reason.js';
-import type { RecordedOutcome } from '../../../core/records/recorded-outcome.js';
+import type { RecordedOutcome } from '../../../core/formats/recorded-outcome.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { EffectAnswer, EffectStore, EffectTransaction } from '../../../ports/effect-store.js';
 import type { Logger } from '../../../ports/logger.js';
-import type { OutgoingRow, WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { OutgoingRow, WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { runWithTx } from '../../../system/transaction-run.js';
 import type { RunningStep } from '../../define/step-options.js';
 import { fromStoredValue } from '../../define/plain-value.js';
 import type { StoredChunk } from '../../events/stream-items.js';
-import { describeCommand } from '../../replay/command.js';
-import type { StepCommand } from '../../replay/commands/step.js';
-import { toStoredResult, type AttemptEnd } from '../../replay/step-end.js';
+import { describeCommand } from '../../execution/command.js';
+import type { StepCommand } from '../../execution/commands/step.js';
+import { toStoredResult, type AttemptEnd } from '../../execution/step-end.js';
 import { effectKeyOf } from '../../rerun/earlier-effects.js';
 import type { StepEffectStores, StoredResult } from '../../steps/step-effect-stores.js';
 import { StepRun, type StepHost } from './step-run.js';

@@ -1,8 +1,8 @@
 // Finds the remote steps whose service may have executed a request without answering it. If such a step ends without a
 // result, nothing compensates that work.
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import { isStep, type StepCommand } from '../../replay/commands/step.js';
-import type { Execution } from '../../replay/execution.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
+import { isStep, type StepCommand } from '../../execution/commands/step.js';
+import type { Execution } from '../../execution/execution.js';
 import { stepGraceEndMs } from './workflow-timeout.js';
 
 /** Call before the entry is applied. */

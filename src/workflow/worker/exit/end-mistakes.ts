@@ -1,9 +1,9 @@
 // Checks that the value with which a run ends reaches its parent or its next run whole.
-import { hasEnded } from '../../../core/records/workflow-journal.js';
-import type { WorkflowParent } from '../../../ports/workflow-store.js';
+import { hasEnded } from '../../../core/formats/workflow-journal.js';
+import type { WorkflowParent } from '../../../ports/workflow/workflow-store.js';
 import { findVersion, type RunnableWorkflow } from '../../define/runnable-workflow.js';
-import type { WorkflowRecords } from '../../records/workflow-records.js';
-import type { Execution } from '../../replay/execution.js';
+import type { WorkflowRecords } from '../../storage/workflow-records.js';
+import type { Execution } from '../../execution/execution.js';
 import type { WorkflowEndWrite } from '../leased/workflow-end.js';
 
 export interface EndMistakeDependencies {

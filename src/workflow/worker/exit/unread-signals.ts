@@ -1,14 +1,14 @@
 // Makes dead letters of the signals that a completed or timed-out run has left unread. Their senders were told that it
 // had them. A signal with the copy of a trigger's message takes the same route, and ends in the trigger's `onLate`.
 import { toError } from '../../../core/base/errors.js';
-import { noteOf, type JournalEntry, type UnreadSignal } from '../../../core/records/workflow-journal.js';
+import { noteOf, type JournalEntry, type UnreadSignal } from '../../../core/formats/workflow-journal.js';
 import type { MessageProperties } from '../../../core/message/properties.js';
-import type { WorkflowChange } from '../../../ports/workflow-store.js';
+import type { WorkflowChange } from '../../../ports/workflow/workflow-store.js';
 import { fromStoredValue, toStoredValue } from '../../define/plain-value.js';
 import type { EventMessage } from '../../events/event-message.js';
-import { toUnreadEvent, type UnreadEvent } from '../../intake/expired-events.js';
-import { triggerCopyOf } from '../../intake/message-copies.js';
-import type { WorkflowRecords } from '../../records/workflow-records.js';
+import { toUnreadEvent, type UnreadEvent } from '../../triggers/expired-events.js';
+import { triggerCopyOf } from '../../triggers/message-copies.js';
+import type { WorkflowRecords } from '../../storage/workflow-records.js';
 import { shortHash } from '../../values/run-values.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 import type { PendingWrite } from '../leased/pending-write.js';

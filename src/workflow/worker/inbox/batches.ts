@@ -1,11 +1,11 @@
 // Decides when the signals in an inbox form a batch for `flow.collect`, and builds the entry of that batch.
 //
 // The signals stay in the inbox until one entry can record the whole batch.
-import type { JournalEntry, ParsedValue, UnreadSignal } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry, ParsedValue, UnreadSignal } from '../../../core/formats/workflow-journal.js';
 import { fromStoredValue, toStoredValue } from '../../define/plain-value.js';
-import type { BatchSpec } from '../../replay/command-specs.js';
-import { isCollect, type CollectCommand } from '../../replay/commands/collect.js';
-import type { Execution } from '../../replay/execution.js';
+import type { BatchSpec } from '../../execution/command-specs.js';
+import { isCollect, type CollectCommand } from '../../execution/commands/collect.js';
+import type { Execution } from '../../execution/execution.js';
 
 /** A `flow.signal` call for the same name comes first, and a handler comes last. */
 export function collectorOf(execution: Execution, name: string): CollectCommand | undefined {

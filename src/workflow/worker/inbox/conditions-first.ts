@@ -1,7 +1,7 @@
 // Lets a met `flow.condition` overtake a result that is ready, such as that of a publish. The turn of that result could
 // otherwise end the state that the condition waits for.
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { Execution } from '../../replay/execution.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { Execution } from '../../execution/execution.js';
 import { metConditionEntry } from '../commands/command-results.js';
 
 /** How many new conditions may overtake one result. A loop over a condition that is always met must not starve it. */

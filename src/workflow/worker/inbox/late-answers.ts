@@ -1,6 +1,6 @@
 // An answer counts from its arrival in the store or the broker, however much later a worker reads it.
-import type { CallbackCommand } from '../../replay/commands/waits.js';
-import type { Execution } from '../../replay/execution.js';
+import type { CallbackCommand } from '../../execution/commands/waits.js';
+import type { Execution } from '../../execution/execution.js';
 import { workflowDeadlineMs } from '../commands/workflow-timeout.js';
 
 /** Whether the callback, one of its scopes or its workflow had timed out by then, although no worker has recorded that yet. */

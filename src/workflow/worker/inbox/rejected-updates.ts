@@ -1,8 +1,8 @@
 // A rejected update leaves nothing in the journal. Its answer is an event in the workflow's own inbox, where the caller
 // reads it, until later rejections displace it.
 import { minutes } from '../../../core/base/options.js';
-import type { UpdateAnswer } from '../../../core/records/workflow-journal.js';
-import type { InboxItem } from '../../records/inbox-item.js';
+import type { UpdateAnswer } from '../../../core/formats/workflow-journal.js';
+import type { InboxItem } from '../../storage/events/inbox-item.js';
 
 const MIN_KEPT_REJECTIONS = 100;
 /** Up to this many are kept while their callers may still be waiting. */

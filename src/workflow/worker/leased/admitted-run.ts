@@ -1,5 +1,5 @@
 // What admission hands to the run loop.
-import type { Execution } from '../../replay/execution.js';
+import type { Execution } from '../../execution/execution.js';
 import type { LeasedWorkflow } from './leased-workflow.js';
 
 export interface AdmittedRun {

@@ -1,8 +1,8 @@
 // A lease that a worker asks for together with a start or an event. Its activation exists from the moment of that
 // request, so it has a slot, collects wake-ups and delays a shutdown, like an activation whose `acquire` is in flight.
 import type { Clock } from '../../../ports/clock.js';
-import type { LeaseGrant, LeaseOffer } from '../../../ports/early-calls.js';
-import type { AcquireRequest } from '../../../ports/workflow-store.js';
+import type { LeaseGrant, LeaseOffer } from '../../../ports/workflow/early-calls.js';
+import type { AcquireRequest } from '../../../ports/workflow/workflow-store.js';
 
 type EarlyLeaseState =
   /** The start or event is on its way to the store. */

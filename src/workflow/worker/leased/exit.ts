@@ -1,7 +1,7 @@
 // The ways in which an activation stops. Admission and the run loop choose one, and `leave` writes it.
-import type { WorkflowWait } from '../../../core/records/workflow-journal.js';
-import type { WorkflowChange } from '../../../ports/workflow-store.js';
-import type { Execution } from '../../replay/execution.js';
+import type { WorkflowWait } from '../../../core/formats/workflow-journal.js';
+import type { WorkflowChange } from '../../../ports/workflow/workflow-store.js';
+import type { Execution } from '../../execution/execution.js';
 import type { WorkflowEndWrite } from './workflow-end.js';
 
 /** Nothing is left to write. `wakeMs` is undefined if only an event can wake the workflow on this worker. */

@@ -1,10 +1,10 @@
 // A store or codec may reject a write for its content, such as a result that is too large, while it accepts others.
 // After repeated failures the activation therefore tries a small write, which blocks or terminates the workflow.
 import { redactText } from '../../../core/outcome/redaction.js';
-import type { WorkflowChange } from '../../../ports/workflow-store.js';
+import type { WorkflowChange } from '../../../ports/workflow/workflow-store.js';
 import { allowsReuse } from '../../define/id-reuse-policy.js';
-import { idReuseOf } from '../../intake/id-reuse.js';
-import type { WorkflowRecords } from '../../records/workflow-records.js';
+import { idReuseOf } from '../../intake/id-reuse/id-reuse.js';
+import type { WorkflowRecords } from '../../storage/workflow-records.js';
 import { Inbox } from '../inbox/inbox.js';
 import type { OutboxRowBuilder } from '../publish/outbox-row-builder.js';
 import type { Lease } from './lease.js';

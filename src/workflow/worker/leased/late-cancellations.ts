@@ -1,6 +1,6 @@
 // Returns the message of a cancellation that has not stopped its run to the event topic, for the trigger's `onLate`.
-import { toLateCancellationEvent } from '../../intake/expired-events.js';
-import type { CancelCopyItem } from '../../records/inbox-item.js';
+import { toLateCancellationEvent } from '../../triggers/expired-events.js';
+import type { CancelCopyItem } from '../../storage/events/inbox-item.js';
 import type { LeasedWorkflow } from './leased-workflow.js';
 import type { PendingWrite } from './pending-write.js';
 

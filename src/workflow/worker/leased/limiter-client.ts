@@ -1,7 +1,7 @@
 // The workflow's side of its limits, for one activation: requests permits and announces their return.
-import type { JournalEntry, WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry, WorkflowWait } from '../../../core/formats/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
-import type { WorkflowKey, WorkflowRecord } from '../../../ports/workflow-store.js';
+import type { WorkflowKey, WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { isLimited } from '../../define/limit-options.js';
 import type { RunnableWorkflow } from '../../define/runnable-workflow.js';
 import {
@@ -20,9 +20,9 @@ import {
   sendInStartOrder,
   type PermitRequest,
 } from '../../limits/limit-protocol.js';
-import { itemsOfKind, type InboxItem, type PermitGrant } from '../../records/inbox-item.js';
-import { heldPermits, roundOf, permitRunIdOf } from '../../records/permits.js';
-import type { ReleasePresence } from '../../releases/release-presence.js';
+import { itemsOfKind, type InboxItem, type PermitGrant } from '../../storage/events/inbox-item.js';
+import { heldPermits, roundOf, permitRunIdOf } from '../../storage/internal/permits.js';
+import type { ReleasePresence } from '../../rollouts/release-presence.js';
 import type { Lease } from './lease.js';
 
 export interface LimiterClientDependencies {

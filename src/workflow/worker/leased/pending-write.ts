@@ -1,7 +1,7 @@
 // Collects the changes for an activation's next store write. Nothing outside the worker depends on them yet.
-import { noteOf, type JournalEntry } from '../../../core/records/workflow-journal.js';
-import type { WorkflowProgress } from '../../../ports/workflow-progress.js';
-import type { OutgoingRow, WorkflowWrite } from '../../../ports/workflow-store.js';
+import { noteOf, type JournalEntry } from '../../../core/formats/workflow-journal.js';
+import type { WorkflowProgress } from '../../../ports/workflow/workflow-progress.js';
+import type { OutgoingRow, WorkflowWrite } from '../../../ports/workflow/workflow-store.js';
 import type { StreamItem } from '../../events/stream-items.js';
 
 export class PendingWrite {

@@ -1,6 +1,6 @@
 // Sends the commands of one run to the limiters of its steps. `limits/step-protocol.ts` explains them.
 import type { Clock } from '../../../ports/clock.js';
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
+import type { WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import type { WorkflowLimit } from '../../define/limit-options.js';
 import { sendInOrder } from '../../limits/limit-protocol.js';
 import {
@@ -21,7 +21,7 @@ import {
   type StepLimiterCommand,
 } from '../../limits/step-protocol.js';
 import { isEmpty } from '../../limits/waiter-queue.js';
-import type { WorkflowRecords } from '../../records/workflow-records.js';
+import type { WorkflowRecords } from '../../storage/workflow-records.js';
 import type { Lease } from './lease.js';
 
 /** Each claim reads the commands that no pass has consumed, so a pass is started before the next scan would. */

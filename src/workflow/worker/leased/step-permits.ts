@@ -3,9 +3,9 @@
 // A permit that the stored waits list as queued must stay with its limiter, or the next activation would wait forever or
 // use a returned offer. Such a permit is therefore dropped first, and returned after the write.
 import { days, minutes } from '../../../core/base/options.js';
-import type { AwaitedPermit, WorkflowWait } from '../../../core/records/workflow-journal.js';
+import type { AwaitedPermit, WorkflowWait } from '../../../core/formats/workflow-journal.js';
 import type { Timer } from '../../../ports/clock.js';
-import type { WorkflowChange, WorkflowWrite } from '../../../ports/workflow-store.js';
+import type { WorkflowChange, WorkflowWrite } from '../../../ports/workflow/workflow-store.js';
 import type { WorkflowLimit } from '../../define/limit-options.js';
 import type { StepLimit } from '../../define/step-limit.js';
 import { numbersOf } from '../../limits/live-limits.js';
@@ -16,8 +16,8 @@ import {
   stepLimiterKey,
   type StepLimitAddress,
 } from '../../limits/step-protocol.js';
-import { STEP_LIMITER_NAME } from '../../records/record-kinds.js';
-import type { StepCommand } from '../../replay/commands/step.js';
+import { STEP_LIMITER_NAME } from '../../storage/internal/record-kinds.js';
+import type { StepCommand } from '../../execution/commands/step.js';
 import type { Inbox } from '../inbox/inbox.js';
 import type { Lease } from './lease.js';
 import type { PendingWrite } from './pending-write.js';

@@ -3,8 +3,8 @@
 // A workflow's messages keep their order, because the store grants such a claim only if the relay holds all earlier rows
 // of that workflow. If the relay fails to publish a row, it therefore forgets every early claim. It loses nothing, because
 // an ordinary claim also returns the rows that its owner holds.
-import type { ClaimOffer } from '../../../ports/early-calls.js';
-import type { LeaseRequest, TakenOutgoing, WorkflowKey } from '../../../ports/workflow-store.js';
+import type { ClaimOffer } from '../../../ports/workflow/early-calls.js';
+import type { LeaseRequest, TakenOutgoing, WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 
 /** A crash repeats the published messages that are not deleted yet. */
 const MAX_UNDELETED_ROWS = 16;

@@ -1,12 +1,12 @@
 // Keeps a scope from timing out, and undoing its work, because a mistake has blocked its run or one of its children.
 // The scope's timeout starts again once the code is corrected.
 import { hours, seconds } from '../../../core/base/options.js';
-import { createMarker, type JournalEntry, type MovedDeadline } from '../../../core/records/workflow-journal.js';
-import type { HistoryLimits } from '../../records/history-limits.js';
-import { isBlockedByMistake } from '../../records/mistake-blocks.js';
-import type { Command } from '../../replay/command.js';
-import { isChild, type ChildCommand } from '../../replay/commands/child.js';
-import { SleepCommand } from '../../replay/commands/waits.js';
+import { createMarker, type JournalEntry, type MovedDeadline } from '../../../core/formats/workflow-journal.js';
+import type { HistoryLimits } from '../../storage/runs/history-limits.js';
+import { isBlockedByMistake } from '../../storage/runs/mistake-blocks.js';
+import type { Command } from '../../execution/command.js';
+import { isChild, type ChildCommand } from '../../execution/commands/child.js';
+import { SleepCommand } from '../../execution/commands/waits.js';
 import type { AdmittedRun } from '../leased/admitted-run.js';
 import { findDescendant } from './find-descendant.js';
 

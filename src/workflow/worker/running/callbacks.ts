@@ -1,19 +1,19 @@
 // Gives callbacks their tokens, and the events that a topic has for their keys.
-import type { JournalEntry } from '../../../core/records/workflow-journal.js';
+import type { JournalEntry } from '../../../core/formats/workflow-journal.js';
 import type { Clock } from '../../../ports/clock.js';
 import type { Logger } from '../../../ports/logger.js';
 import { createToken, workflowOfToken } from '../../events/callback-tokens.js';
-import { callbackSubscriptionsOf } from '../../intake/callback-triggers.js';
+import { callbackSubscriptionsOf } from '../../triggers/callback-triggers.js';
 import {
   LATE_ANSWER_WARNING,
   keyIdOf,
   valueForVersion,
   type KeyWaiter,
   type CallbackKey,
-} from '../../records/callback-keys.js';
-import { keyAnswerIdOf } from '../../records/update-events.js';
-import { isOpenCallback, type CallbackCommand } from '../../replay/commands/waits.js';
-import type { Execution } from '../../replay/execution.js';
+} from '../../storage/internal/callback-keys.js';
+import { keyAnswerIdOf } from '../../storage/events/update-events.js';
+import { isOpenCallback, type CallbackCommand } from '../../execution/commands/waits.js';
+import type { Execution } from '../../execution/execution.js';
 import { isLateAnswer } from '../inbox/late-answers.js';
 import type { Lease } from '../leased/lease.js';
 

@@ -2,9 +2,9 @@
 // entry is used only if the stored workflow is unchanged. A cache miss causes a replay.
 import type { LRUCache } from 'lru-cache';
 import { sizedCache } from '../../../core/base/bounded.js';
-import type { KnownWorkflow, WorkflowKey } from '../../../ports/workflow-store.js';
+import type { KnownWorkflow, WorkflowKey } from '../../../ports/workflow/workflow-store.js';
 import { workflowKeyString } from '../../events/workflow-ids.js';
-import type { Execution } from '../../replay/execution.js';
+import type { Execution } from '../../execution/execution.js';
 
 /** Shorter journals are cheap to replay. */
 const MIN_JOURNAL_ENTRIES_TO_CACHE = 100;

@@ -1,9 +1,9 @@
 // Searches the unfinished children of a run, and their descendants. A child does not report that it has halted.
-import { hasEnded } from '../../../core/records/workflow-journal.js';
-import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow-store.js';
-import type { HistoryLimits } from '../../records/history-limits.js';
-import { childrenLeftBy, isChildOf } from '../../records/left-children.js';
-import type { ChildCommand } from '../../replay/commands/child.js';
+import { hasEnded } from '../../../core/formats/workflow-journal.js';
+import type { WorkflowKey, WorkflowSnapshot } from '../../../ports/workflow/workflow-store.js';
+import type { HistoryLimits } from '../../storage/runs/history-limits.js';
+import { childrenLeftBy, isChildOf } from '../../storage/events/left-children.js';
+import type { ChildCommand } from '../../execution/commands/child.js';
 import type { LeasedWorkflow } from '../leased/leased-workflow.js';
 
 /** Bounds the delay of a large fan-out's timeout. */

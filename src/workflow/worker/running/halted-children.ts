@@ -1,12 +1,12 @@
 // Keeps a parent from timing out while a child that it awaits is paused or held. Children do not report that, so the
 // parent reads them at its deadline.
 import { seconds } from '../../../core/base/options.js';
-import type { WorkflowSnapshot } from '../../../ports/workflow-store.js';
+import type { WorkflowSnapshot } from '../../../ports/workflow/workflow-store.js';
 import { isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
-import type { HistoryLimits } from '../../records/history-limits.js';
-import { isBlockedByMistake } from '../../records/mistake-blocks.js';
-import type { TimeoutExtension } from '../../records/timeout-extension.js';
-import { isChild } from '../../replay/commands/child.js';
+import type { HistoryLimits } from '../../storage/runs/history-limits.js';
+import { isBlockedByMistake } from '../../storage/runs/mistake-blocks.js';
+import type { TimeoutExtension } from '../../storage/events/timeout-extension.js';
+import { isChild } from '../../execution/commands/child.js';
 import { hasOpenEffectQuestion } from '../../rerun/stuck-retry.js';
 import { workflowDeadlineMs } from '../commands/workflow-timeout.js';
 import { storedExtension } from '../inbox/timeout-extensions.js';

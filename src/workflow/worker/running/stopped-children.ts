@@ -1,9 +1,9 @@
 // Reports a parent that waits long for the end of a child which it has stopped. The parent undoes nothing meanwhile, and
 // its status is `running`. A stuck or blocked child has an alert of its own.
 import { minutes } from '../../../core/base/options.js';
-import type { WorkflowKey } from '../../../ports/workflow-store.js';
-import { isChild, type ChildCommand } from '../../replay/commands/child.js';
-import type { Execution } from '../../replay/execution.js';
+import type { WorkflowKey } from '../../../ports/workflow/workflow-store.js';
+import { isChild, type ChildCommand } from '../../execution/commands/child.js';
+import type { Execution } from '../../execution/execution.js';
 import type { TroubleMonitor } from '../../reporting/trouble-monitor.js';
 import type { Lease } from '../leased/lease.js';
 

@@ -1,7 +1,7 @@
 // Notes in a step's heartbeat how many chunks the step had written, so that the next attempt can keep them.
-import type { StreamCheckpoint } from '../../../core/records/workflow-journal.js';
+import type { StreamCheckpoint } from '../../../core/formats/workflow-journal.js';
 import type { RunningStep } from '../../define/step-options.js';
-import type { StepCommand } from '../../replay/commands/step.js';
+import type { StepCommand } from '../../execution/commands/step.js';
 import type { StepHeartbeats } from '../commands/step-heartbeats.js';
 
 /**

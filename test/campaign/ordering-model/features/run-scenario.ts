@@ -1,6 +1,6 @@
 // Compares a handler that promises an order with a loop that takes one message at a time. Every input must end in its outputs
 // or its dead letter. The first calls and the first copies of the outputs must be in order.
-import { sleep } from '../../../../src/core/base/waits.js';
+import { sleep } from '../../../../src/core/base/async/waits.js';
 import { EmbeddedBroker, embedded, memoryMetadataStore } from '../../../../src/embedded.js';
 import { jsonCodec, memoryIdempotencyStore, minutes } from '../../../../src/index.js';
 import { FakeClock } from '../../../../src/testing.js';

@@ -22,7 +22,7 @@ import {
   type Subscription,
   type Transport,
 } from '../../../../src/index.js';
-import { sleep } from '../../../../src/core/base/waits.js';
+import { sleep } from '../../../../src/core/base/async/waits.js';
 import { AttemptMemory, memoryAttemptStore, type FakeClock } from '../../../../src/testing.js';
 import { overrideSubscription } from '../../../../src/testing/faults/override-subscription.js';
 import { transportWith } from '../../../support/fakes/transport-with.js';

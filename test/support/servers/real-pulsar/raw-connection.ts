@@ -1,10 +1,10 @@
 // A connection that sends arbitrary commands, including invalid ones, to test broker behaviour that the client relies
 // on.
 import { connect, type Socket } from 'node:net';
-import type { Command, CommandBody, CommandName } from '../../../../src/transports/wire/protocol/commands.js';
-import { FrameReader } from '../../../../src/transports/wire/protocol/frame-reader.js';
-import { decodeFrame, encodeCommand } from '../../../../src/transports/wire/protocol/frames.js';
-import type { RequestId } from '../../../../src/transports/wire/protocol/request-id.js';
+import type { Command, CommandBody, CommandName } from '../../../../src/pulsar/client/protocol/commands.js';
+import { FrameReader } from '../../../../src/pulsar/client/protocol/frame-reader.js';
+import { decodeFrame, encodeCommand } from '../../../../src/pulsar/client/protocol/frames.js';
+import type { RequestId } from '../../../../src/pulsar/client/protocol/request-id.js';
 
 const MAX_FRAME_BYTES = 10_000_000;
 

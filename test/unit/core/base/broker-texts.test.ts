@@ -6,7 +6,7 @@ import {
   mayBeDeliveryDelayLimitText,
   takenProducerNameText,
 } from '../../../../src/core/base/broker-texts.js';
-import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/transports/wire/network/server-errors.js';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/pulsar/client/network/server-errors.js';
 
 const RECOGNISERS = [mayBeDeliveryDelayLimitText, isProducerConflictText];
 

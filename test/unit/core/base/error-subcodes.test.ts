@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { subcodeOf } from '../../../../src/core/base/error-subcodes.js';
 import { PulseworkError, copyErrorAsNotSent } from '../../../../src/core/base/errors.js';
-import { concernsOneTopic } from '../../../../src/runtime/base/publish-failure.js';
-import { toPublishError, toTransportError } from '../../../../src/transports/pulsar/official-errors.js';
-import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/transports/wire/network/server-errors.js';
+import { concernsOneTopic } from '../../../../src/handlers/base/publish-failure.js';
+import { toPublishError, toTransportError } from '../../../../src/pulsar/official/official-errors.js';
+import { SERVER_ERROR_NUMBERS, serverError } from '../../../../src/pulsar/client/network/server-errors.js';
 
 const { notAllowed, quotaExceeded, serviceNotReady, unknown } = SERVER_ERROR_NUMBERS;
 

@@ -13,18 +13,18 @@ import {
   createFormatVersionEntry,
   createNoteEntry,
   type JournalEntry,
-} from '../../../../src/core/records/workflow-journal.js';
+} from '../../../../src/core/formats/workflow-journal.js';
 import { embedded } from '../../../../src/embedded.js';
 import { defineHandler, idempotent, memoryIdempotencyStore, success } from '../../../../src/index.js';
-import type { DeadLetterQueue } from '../../../../src/operations/dead-letters/queues.js';
-import { StoredLetter } from '../../../../src/operations/dead-letters/stored-letter.js';
-import { planStart } from '../../../../src/runtime/plan/start-checks.js';
-import { idempotencyScopeOf } from '../../../../src/runtime/status/handler-identity.js';
+import type { DeadLetterQueue } from '../../../../src/tools/operations/dead-letters/queues.js';
+import { StoredLetter } from '../../../../src/tools/operations/dead-letters/stored-letter.js';
+import { planStart } from '../../../../src/handlers/plan/start-checks.js';
+import { idempotencyScopeOf } from '../../../../src/handlers/status/handler-identity.js';
 import { describeTakenChildId, stepFailedError } from '../../../../src/workflow/define/recorded-error.js';
-import { crashBlockError } from '../../../../src/workflow/records/crash-counts.js';
-import { historyTooLargeError } from '../../../../src/workflow/records/history-limits.js';
-import { findListChange } from '../../../../src/workflow/replay/map-items.js';
-import { UNFINISHED_UPDATE_ERROR } from '../../../../src/workflow/replay/updates.js';
+import { crashBlockError } from '../../../../src/workflow/storage/runs/crash-counts.js';
+import { historyTooLargeError } from '../../../../src/workflow/storage/runs/history-limits.js';
+import { findListChange } from '../../../../src/workflow/execution/flow/map-items.js';
+import { UNFINISHED_UPDATE_ERROR } from '../../../../src/workflow/execution/flow/updates.js';
 import { builtStep } from '../../../support/workflow/built-commands.js';
 import { DECLINED, builtRun, completed, issued, marker } from '../../../support/workflow/built-runs.js';
 import { replayed, stateOf, work, type Code } from '../../../support/workflow/replayed-code.js';

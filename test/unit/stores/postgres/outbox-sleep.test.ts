@@ -2,7 +2,7 @@
 // the server, the writers and the relay's loop, which has no slow poll here: a row that would need it is never claimed.
 import { FakeClock } from 'pulsework/testing';
 import { describe, expect, test } from 'vitest';
-import type { Timers } from '../../../../src/core/base/timers.js';
+import type { Timers } from '../../../../src/core/base/async/timers.js';
 import { OFFER_LOCKS, OutboxSleep, SLEEP_LOCK } from '../../../../src/stores/postgres/outbox/outbox-sleep.js';
 import { scattered } from '../../../support/seeded.js';
 

@@ -1,7 +1,7 @@
 // A page of `list` is full although internal records lie between its workflows, and costs few calls.
 import { expect, it, vi } from 'vitest';
 import { listWorkflows } from '../../../../src/workflow/client/list-workflows.js';
-import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
+import { recordKeyOf } from '../../../../src/workflow/storage/internal/record-kinds.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 
 /** Each "w" is a workflow, and each "-" an internal record. */

@@ -1,7 +1,7 @@
 // The lines of a timeline for the journal entries that belong to no command.
 import { expect, it } from 'vitest';
 import { workflowTimeline } from '../../../../src/workflow.js';
-import type { CommandEntry } from '../../../../src/core/records/workflow-journal.js';
+import type { CommandEntry } from '../../../../src/core/formats/workflow-journal.js';
 import { builtRun, issued, marker } from '../../../support/workflow/built-runs.js';
 
 const signal = { kind: 'signal', name: 'go' } as const;

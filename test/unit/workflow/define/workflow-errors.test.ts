@@ -6,7 +6,7 @@ import {
   createFormatVersionEntry,
   createNoteEntry,
   type JournalEntry,
-} from '../../../../src/core/records/workflow-journal.js';
+} from '../../../../src/core/formats/workflow-journal.js';
 import { signalAfterEndError, workflowNotFoundError } from '../../../../src/workflow/define/workflow-errors.js';
 import { completed, issued } from '../../../support/workflow/built-runs.js';
 import { replayed, work, type Code } from '../../../support/workflow/replayed-code.js';

@@ -10,14 +10,14 @@ import {
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { estimateMessageBytes } from '../../../../src/core/message/message-bytes.js';
-import { fromRecordedMessage } from '../../../../src/core/records/recorded-outcome.js';
-import { MAX_SHARED_START_BYTES } from '../../../../src/ports/shared-starts.js';
+import { fromRecordedMessage } from '../../../../src/core/formats/recorded-outcome.js';
+import { MAX_SHARED_START_BYTES } from '../../../../src/ports/workflow/shared-starts.js';
 import { addBuiltInTraits } from '../../../../src/ports/store-traits.js';
 import type { StartEvent } from '../../../../src/workflow/events/event-message.js';
 import { canJoinGroup, storeStartGroup, type ChildStart } from '../../../../src/workflow/intake/grouped-starts.js';
 import type { IntakeDependencies } from '../../../../src/workflow/intake/intake-dependencies.js';
-import type { ReleaseTrait } from '../../../../src/workflow/releases/presence-entries.js';
-import { ReleasePresence } from '../../../../src/workflow/releases/release-presence.js';
+import type { ReleaseTrait } from '../../../../src/workflow/rollouts/presence-entries.js';
+import { ReleasePresence } from '../../../../src/workflow/rollouts/release-presence.js';
 import { World } from '../../../support/fixtures/runtime-world.js';
 import { define } from '../../../support/workflow/fleet-tools.js';
 import { memoryRecords, storeIsDown } from '../../../support/workflow/memory-records.js';

@@ -1,15 +1,15 @@
 // What a worker logs about an event that reaches no run, and which published calls leave a receipt.
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
-import type { WorkflowSnapshot } from '../../../../src/ports/workflow-store.js';
+import type { JournalEntry } from '../../../../src/core/formats/workflow-journal.js';
+import type { WorkflowSnapshot } from '../../../../src/ports/workflow/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
 import type { InboxMessage } from '../../../../src/workflow/events/event-message.js';
 import { LATE_REPLY_WARNING, REPLACED_RUN_REPLY_WARNING } from '../../../../src/workflow/events/late-replies.js';
 import { replyRunNumberOf } from '../../../../src/workflow/events/run-identity.js';
 import { appendEvent } from '../../../../src/workflow/intake/append-event.js';
 import { storePublishedEvent } from '../../../../src/workflow/intake/call-receipts.js';
-import { createBarrierEvent } from '../../../../src/workflow/records/barrier-event.js';
+import { createBarrierEvent } from '../../../../src/workflow/storage/events/barrier-event.js';
 import { DECLINED, builtRun, completed, failed } from '../../../support/workflow/built-runs.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 import { SILENT_LOGGER, intakeParts, runnableWorkflow } from '../../../support/workflow/worker-parts.js';

@@ -1,6 +1,6 @@
 // The result of a child causes a warning only if its parent waited for it once, and has not recorded it.
 import { expect, it } from 'vitest';
-import { WorkflowRecords } from '../../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../../src/workflow/storage/workflow-records.js';
 import { warnIfChildIsLate } from '../../../../src/workflow/intake/late-children.js';
 import { problemLog } from '../../../support/problem-log.js';
 import { define } from '../../../support/workflow/fleet-tools.js';

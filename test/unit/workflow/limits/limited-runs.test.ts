@@ -3,7 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { FakeClock } from '../../../../src/testing.js';
 import { LimitedRuns } from '../../../../src/workflow/limits/limited-runs.js';
 import { hasNoRunningWorkflow } from '../../../../src/workflow/limits/start-order.js';
-import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
+import { recordKeyOf } from '../../../../src/workflow/storage/internal/record-kinds.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 import { storedRecord } from '../../../support/workflow/stored-workflows.js';
 import { intakeParts } from '../../../support/workflow/worker-parts.js';

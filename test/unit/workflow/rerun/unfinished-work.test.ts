@@ -1,6 +1,6 @@
 // How a retry treats the steps and children that had no result when their run ended.
 import { describe, expect, it } from 'vitest';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
+import type { JournalEntry } from '../../../../src/core/formats/workflow-journal.js';
 import { cutAtStart, findCut } from '../../../../src/workflow/rerun/cut.js';
 import { findKeptKeys } from '../../../../src/workflow/rerun/kept-keys.js';
 import { findOwnWork } from '../../../../src/workflow/rerun/standing-work.js';

@@ -1,6 +1,6 @@
 // What a worker does with a wake-up that reaches it directly, and so has reached no other worker.
 import { describe, expect, it, vi } from 'vitest';
-import type { WakeUpChannel } from '../../../../src/ports/wake-up-channel.js';
+import type { WakeUpChannel } from '../../../../src/ports/workflow/wake-up-channel.js';
 import { FakeClock } from '../../../../src/testing.js';
 import { ActivationScheduler } from '../../../../src/workflow/worker/activation-scheduler.js';
 import { KEY, ignore } from '../../../support/workflow/manual-worker.js';

@@ -1,10 +1,10 @@
 // When the overdue work of a child waits for the cancellation of an ancestor, and for how long.
 import { describe, expect, it, vi } from 'vitest';
 import { fixedBackoff, minutes, seconds } from '../../../../src/index.js';
-import type { WorkflowKey } from '../../../../src/ports/workflow-store.js';
+import type { WorkflowKey } from '../../../../src/ports/workflow/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
 import { workflowKeyString } from '../../../../src/workflow/events/workflow-ids.js';
-import { CancelTriggers } from '../../../../src/workflow/intake/cancel-triggers.js';
+import { CancelTriggers } from '../../../../src/workflow/triggers/cancel-triggers.js';
 import { AncestorCancellations } from '../../../../src/workflow/worker/running/ancestor-cancellations.js';
 import { CANCEL, activated, signal, type Code, type TestEvent } from '../../../support/workflow/manual-worker.js';
 import { storedRecord } from '../../../support/workflow/stored-workflows.js';

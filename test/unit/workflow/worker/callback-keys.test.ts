@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { topic } from '../../../../src/index.js';
 import { resolveOn } from '../../../../src/workflow.js';
-import { keyIdOf, type KeyEvent } from '../../../../src/workflow/records/callback-keys.js';
+import { keyIdOf, type KeyEvent } from '../../../../src/workflow/storage/internal/callback-keys.js';
 import { activated, ignore, type Code, type ManualWorker } from '../../../support/workflow/manual-worker.js';
 
 const KEY_ID = keyIdOf('paid', 'order-1');

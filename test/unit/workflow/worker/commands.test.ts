@@ -1,14 +1,14 @@
 // The entries, messages and waits that a worker builds for remote steps, children and other commands.
 import { describe, expect, it } from 'vitest';
-import { STEP_ADDRESS_PROPERTY } from '../../../../src/core/records/step-address.js';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
+import { STEP_ADDRESS_PROPERTY } from '../../../../src/core/formats/step-address.js';
+import type { JournalEntry } from '../../../../src/core/formats/workflow-journal.js';
 import { fixedBackoff } from '../../../../src/index.js';
-import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
 import type { StartEvent } from '../../../../src/workflow/events/event-message.js';
-import type { ChildCommand } from '../../../../src/workflow/replay/commands/child.js';
-import type { StepCommand } from '../../../../src/workflow/replay/commands/step.js';
-import type { Execution } from '../../../../src/workflow/replay/execution.js';
+import type { ChildCommand } from '../../../../src/workflow/execution/commands/child.js';
+import type { StepCommand } from '../../../../src/workflow/execution/commands/step.js';
+import type { Execution } from '../../../../src/workflow/execution/execution.js';
 import {
   buildChildStart,
   type MessageDependencies,

@@ -1,9 +1,9 @@
 // When the pass of a controller deletes its record.
 import { expect, it, vi } from 'vitest';
 import { days } from '../../../../src/index.js';
-import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
-import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
+import { recordKeyOf } from '../../../../src/workflow/storage/internal/record-kinds.js';
 import { ControllerActivation } from '../../../../src/workflow/worker/controller-activation.js';
 import { builtRun, signalEvent } from '../../../support/workflow/built-runs.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';

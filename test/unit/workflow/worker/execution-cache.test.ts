@@ -1,11 +1,11 @@
 // Which executions are kept, and for how long.
 import { expect, it } from 'vitest';
 import { z } from 'zod';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
-import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
+import type { JournalEntry } from '../../../../src/core/formats/workflow-journal.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow/workflow-store.js';
 import type { ExtendedFlow } from '../../../../src/workflow/define/definition.js';
-import { systemGlobalGuard } from '../../../../src/system/global-guard.js';
-import { Execution } from '../../../../src/workflow/replay/execution.js';
+import { systemGlobalGuard } from '../../../../src/system/determinism/global-guard.js';
+import { Execution } from '../../../../src/workflow/execution/execution.js';
 import type { RunnableWorkflow } from '../../../../src/workflow/define/runnable-workflow.js';
 import { ExecutionCache } from '../../../../src/workflow/worker/running/execution-cache.js';
 

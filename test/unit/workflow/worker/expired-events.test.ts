@@ -1,8 +1,8 @@
 // Which expired early events a worker publishes, reports or keeps.
 import { expect, it, vi } from 'vitest';
-import { encodeValue } from '../../../../src/core/records/workflow-codec.js';
-import type { WorkflowEvent, WorkflowKey } from '../../../../src/ports/workflow-store.js';
-import { recordKeyOf } from '../../../../src/workflow/records/record-kinds.js';
+import { encodeValue } from '../../../../src/core/formats/workflow-codec.js';
+import type { WorkflowEvent, WorkflowKey } from '../../../../src/ports/workflow/workflow-store.js';
+import { recordKeyOf } from '../../../../src/workflow/storage/internal/record-kinds.js';
 import { settleExpiredEvents } from '../../../../src/workflow/worker/expired-events.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 import { testCodec } from '../../../support/workflow/test-codec.js';

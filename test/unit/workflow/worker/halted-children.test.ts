@@ -1,10 +1,10 @@
 // When a parent with a deadline at 1,000 ms reads its children, and which of them extend that deadline.
 import { expect, it } from 'vitest';
-import type { WorkflowStatus } from '../../../../src/core/records/workflow-journal.js';
+import type { WorkflowStatus } from '../../../../src/core/formats/workflow-journal.js';
 import {
   createTimeoutExtensionEvent,
   type TimeoutExtension,
-} from '../../../../src/workflow/records/timeout-extension.js';
+} from '../../../../src/workflow/storage/events/timeout-extension.js';
 import { HaltedChildren } from '../../../../src/workflow/worker/running/halted-children.js';
 import { builtRun } from '../../../support/workflow/built-runs.js';
 import { KEY, manualWorker, withState, type TestEvent } from '../../../support/workflow/manual-worker.js';

@@ -1,16 +1,19 @@
 // Which event of an inbox a run receives next, and what each kind of event means for it.
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
-import { createCallbackWakeUp } from '../../../../src/workflow/records/barrier-event.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow/workflow-store.js';
+import { createCallbackWakeUp } from '../../../../src/workflow/storage/events/barrier-event.js';
 import {
   createAnswerCarryOverEvent,
   createRejectionEvent,
   createUpdateEvent,
-} from '../../../../src/workflow/records/update-events.js';
-import { createSignalWithStartEvent, createTakenStartsEvent } from '../../../../src/workflow/records/waiting-starts.js';
-import type { CallbackCommand } from '../../../../src/workflow/replay/commands/waits.js';
-import type { Execution } from '../../../../src/workflow/replay/execution.js';
+} from '../../../../src/workflow/storage/events/update-events.js';
+import {
+  createSignalWithStartEvent,
+  createTakenStartsEvent,
+} from '../../../../src/workflow/storage/internal/waiting-starts.js';
+import type { CallbackCommand } from '../../../../src/workflow/execution/commands/waits.js';
+import type { Execution } from '../../../../src/workflow/execution/execution.js';
 import { parseSignal } from '../../../../src/workflow/worker/inbox/inbox-effects.js';
 import {
   CANCEL,

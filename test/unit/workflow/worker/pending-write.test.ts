@@ -1,6 +1,6 @@
 // The order of entries and progress events when a met condition overtakes results that are not stored yet.
 import { expect, it } from 'vitest';
-import type { JournalEntry } from '../../../../src/core/records/workflow-journal.js';
+import type { JournalEntry } from '../../../../src/core/formats/workflow-journal.js';
 import { PendingWrite } from '../../../../src/workflow/worker/leased/pending-write.js';
 
 it('listeners get the overtaken results in the new order of the journal', () => {

@@ -3,11 +3,11 @@ import { FakeClock } from 'pulsework/testing';
 import { memoryWorkflowStore, type OutgoingRequest, type OutgoingRow, type WorkflowStore } from 'pulsework/workflow';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { MessageId } from '../../../../src/core/message/message-id.js';
-import type { PendingPublish } from '../../../../src/runtime/state/pending-settlement.js';
-import type { PublishFailure } from '../../../../src/runtime/base/publish-failure.js';
+import type { PendingPublish } from '../../../../src/handlers/state/pending-settlement.js';
+import type { PublishFailure } from '../../../../src/handlers/base/publish-failure.js';
 import { WorkflowOutboxRelay } from '../../../../src/workflow/worker/publish/relay.js';
 import { storeWith } from '../../../support/workflow/store-with.js';
-import { WorkflowRecords } from '../../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../../src/workflow/storage/workflow-records.js';
 
 const RECEIPT: MessageId = { ledgerId: 1n, entryId: 1n, partition: -1, batchIndex: -1 } as unknown as MessageId;
 const nothing = (): void => undefined;

@@ -1,6 +1,6 @@
 // Which ended children retention deletes, and which it keeps for their parents.
 import { expect, it, vi } from 'vitest';
-import type { WorkflowRecord } from '../../../../src/ports/workflow-store.js';
+import type { WorkflowRecord } from '../../../../src/ports/workflow/workflow-store.js';
 import { purgeExpiredWorkflows } from '../../../../src/workflow/worker/retention.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';
 import { storedRecord } from '../../../support/workflow/stored-workflows.js';

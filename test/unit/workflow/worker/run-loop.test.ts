@@ -1,7 +1,7 @@
 // What an activation does when events, results and timers meet, or arrive during one of its store calls.
 import { describe, expect, it, vi } from 'vitest';
 import { fixedBackoff } from '../../../../src/index.js';
-import { createOperatorEvent } from '../../../../src/workflow/records/inbox-item.js';
+import { createOperatorEvent } from '../../../../src/workflow/storage/events/inbox-item.js';
 import { ExecutionCache } from '../../../../src/workflow/worker/running/execution-cache.js';
 import {
   CANCEL,

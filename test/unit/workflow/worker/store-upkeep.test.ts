@@ -1,7 +1,7 @@
 // When the upkeep of the store makes a limit look for the workflows of an earlier deploy.
 import { expect, it } from 'vitest';
 import { days } from '../../../../src/index.js';
-import type { WorkflowKey } from '../../../../src/ports/workflow-store.js';
+import type { WorkflowKey } from '../../../../src/ports/workflow/workflow-store.js';
 import { FakeClock } from '../../../../src/testing.js';
 import { startOrderKey, type StartOrderState } from '../../../../src/workflow/limits/limit-protocol.js';
 import { StoreUpkeep } from '../../../../src/workflow/worker/store-upkeep.js';

@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import type { ExtendedStep, RunningStep } from '../../../../src/workflow.js';
 import type { StreamItem } from '../../../../src/workflow/events/stream-items.js';
-import type { StepCommand } from '../../../../src/workflow/replay/commands/step.js';
+import type { StepCommand } from '../../../../src/workflow/execution/commands/step.js';
 import { StepHeartbeats } from '../../../../src/workflow/worker/commands/step-heartbeats.js';
 import { ActivationStreams } from '../../../../src/workflow/worker/running/activation-streams.js';
 import { KeptChunks, type StreamLease } from '../../../../src/workflow/worker/running/kept-chunks.js';

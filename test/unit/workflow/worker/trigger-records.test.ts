@@ -2,8 +2,8 @@
 import { expect, it, vi } from 'vitest';
 import { days, hours } from '../../../../src/index.js';
 import { FakeClock } from '../../../../src/testing.js';
-import { triggerControllersOf, triggerRecordKey } from '../../../../src/workflow/intake/trigger-forwarding.js';
-import { WorkflowRecords } from '../../../../src/workflow/records/workflow-records.js';
+import { triggerControllersOf, triggerRecordKey } from '../../../../src/workflow/triggers/trigger-forwarding.js';
+import { WorkflowRecords } from '../../../../src/workflow/storage/workflow-records.js';
 import { StoreUpkeep } from '../../../../src/workflow/worker/store-upkeep.js';
 import { ignore } from '../../../support/workflow/manual-worker.js';
 import { memoryRecords } from '../../../support/workflow/memory-records.js';

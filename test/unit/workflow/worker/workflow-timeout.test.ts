@@ -1,8 +1,8 @@
 // How pauses, holds and a late worker move a workflow's timeout of 1,000 ms.
 import { describe, expect, it } from 'vitest';
-import type { JournalEntry, WorkflowWait } from '../../../../src/core/records/workflow-journal.js';
-import { createCallbackWakeUp } from '../../../../src/workflow/records/barrier-event.js';
-import { createTimeoutExtensionEvent } from '../../../../src/workflow/records/timeout-extension.js';
+import type { JournalEntry, WorkflowWait } from '../../../../src/core/formats/workflow-journal.js';
+import { createCallbackWakeUp } from '../../../../src/workflow/storage/events/barrier-event.js';
+import { createTimeoutExtensionEvent } from '../../../../src/workflow/storage/events/timeout-extension.js';
 import {
   catchUpEndMs,
   dueMsOfDeadline,

@@ -1,12 +1,12 @@
 // Compares two recordings field by field. An absent field differs from its default, because brokers can tell them apart.
 import { constants, inflateSync } from 'node:zlib';
-import { decodeBatch } from '../../../../../src/transports/wire/protocol/batch.js';
+import { decodeBatch } from '../../../../../src/pulsar/client/protocol/batch.js';
 import {
   decodeEntry,
   decodeFrame,
   encodeCommand,
   encodeSend,
-} from '../../../../../src/transports/wire/protocol/frames.js';
+} from '../../../../../src/pulsar/client/protocol/frames.js';
 
 export interface Recording {
   readonly frames: readonly Buffer[];

@@ -1,8 +1,8 @@
 // A proxy that records the frames which a client sends. It rewrites lookups, so that the client stays on the proxy.
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import { FrameReader } from '../../../../../src/transports/wire/protocol/frame-reader.js';
-import { decodeFrame, encodeCommand } from '../../../../../src/transports/wire/protocol/frames.js';
+import { FrameReader } from '../../../../../src/pulsar/client/protocol/frame-reader.js';
+import { decodeFrame, encodeCommand } from '../../../../../src/pulsar/client/protocol/frames.js';
 
 const MAX_FRAME_BYTES = 1024 * 1024;
 

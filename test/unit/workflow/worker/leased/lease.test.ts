@@ -1,9 +1,9 @@
 // The states of a lease, and the facts that it gives to the rule for starting a step.
 import { describe, expect, it, vi } from 'vitest';
-import { sleep } from '../../../../../src/core/base/waits.js';
+import { sleep } from '../../../../../src/core/base/async/waits.js';
 import { FakeClock } from '../../../../../src/testing.js';
 import { memoryWorkflowStore } from '../../../../../src/workflow.js';
-import { WorkflowRecords } from '../../../../../src/workflow/records/workflow-records.js';
+import { WorkflowRecords } from '../../../../../src/workflow/storage/workflow-records.js';
 import { Lease } from '../../../../../src/workflow/worker/leased/lease.js';
 import { LeapingClock } from '../../../../support/workflow/leaping-clock.js';
 import { storeWith } from '../../../../support/workflow/store-with.js';

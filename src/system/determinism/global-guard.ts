@@ -1,0 +1,138 @@
+// While workflow code runs, the clock shows the workflow's time, and a random value, a timer or a `fetch` blocks the run.
+// Loggers and tracers are exempt.
+//
+// No random value is ever replaced. Libraries keep pools of them for the whole process, so a replay would hand out the
+// same id twice.
+import { syncBuiltinESMExports } from 'node:module';
+import type { GuardedRun, NondeterminismDetector } from '../../ports/workflow/nondeterminism-detector.js';
+import type { StackBoundary } from './call-stack.js';
+import { probeConstruction, reportToProbe } from './construction-probe.js';
+import { findCaller, findCallerLine } from './global-caller.js';
+import { listGuardedGlobals, type GuardedGlobal } from './guarded-globals.js';
+import { SystemPromiseScope, currentGuardedRun, runAbortListeners } from './promise-scope.js';
+import { findPromiseTrackingProblem } from './promise-tracking-check.js';
+import { readWorkflowTime } from './workflow-clock.js';
+
+type Restore = () => void;
+type Method = (this: unknown, ...args: unknown[]) => unknown;
+
+let installCount = 0;
+const restoreCallbacks: Restore[] = [];
+const wrappers = new WeakSet<object>();
+
+export const systemGlobalGuard: NondeterminismDetector = {
+  createPromiseScope: () => new SystemPromiseScope(),
+  findPromiseTrackingProblem,
+  install,
+  probeConstruction: (classNames, construct) => withGuardedGlobals(() => probeConstruction(classNames, construct)),
+};
+
+/** A function that `run` keeps, as in `const { randomUUID } = require('node:crypto')`, stays guarded afterwards. */
+export async function withGuardedGlobals<T>(run: () => Promise<T>): Promise<T> {
+  const uninstall = install();
+  try {
+    return await run();
+  } finally {
+    uninstall();
+  }
+}
+
+function install(): Restore {
+  installCount += 1;
+  if (installCount === 1) restoreCallbacks.push(wrapAbort(), ...wrapDateFormats());
+  // Since an earlier installation, fake timers may have brought functions of their own.
+  const unwrapped = listGuardedGlobals().filter(
+    ({ owner, propertyName }) => !wrappers.has(Reflect.get(owner, propertyName) as object),
+  );
+  restoreCallbacks.push(...unwrapped.map(wrapGlobal));
+  if (unwrapped.length > 0) syncBuiltinESMExports();
+  let isInstalled = true;
+  return () => {
+    if (!isInstalled) return;
+    isInstalled = false;
+    installCount -= 1;
+    if (installCount > 0) return;
+    for (const restore of restoreCallbacks.splice(0).toReversed()) restore();
+    syncBuiltinESMExports();
+  };
+}
+
+function wrapGlobal(guarded: GuardedGlobal): Restore {
+  const { owner, propertyName, rule } = guarded;
+  const original = Reflect.get(owner, propertyName) as Method;
+  const wrapper: Method = function (...args) {
+    const run = currentGuardedRun();
+    if (run === undefined) reportToProbe(guarded, wrapper);
+    else if (rule.kind === 'clock') {
+      const ms = readWorkflowTime(run, wrapper);
+      if (ms !== undefined) return rule.at(ms, args);
+    } else if (blocksRun(guarded, run, wrapper) && rule.kind === 'request') {
+      // A promise that never settles would stop a service that shares its request with other callers.
+      return Promise.reject(new Error(`${guarded.expression} was called in workflow code, outside a step`));
+    }
+    // Even a blocked run sets its timer, on which a shared service may rely.
+    return original.apply(this, args);
+  };
+  // Preserve properties such as the name and the `util.promisify` hook.
+  Object.defineProperties(wrapper, Object.getOwnPropertyDescriptors(original));
+  wrappers.add(wrapper);
+  return replaceProperty(owner, propertyName, { value: wrapper, writable: true });
+}
+
+function blocksRun(
+  { expression, deterministicAlternative, rule }: GuardedGlobal,
+  run: GuardedRun,
+  boundary: StackBoundary,
+): boolean {
+  const caller = findCaller(boundary);
+  if (caller !== 'application' && (caller !== 'library' || rule.kind !== 'all-calls')) return false;
+  return run.report({ expression, deterministicAlternative, sourceLocation: findCallerLine(boundary) });
+}
+
+/** A step's listener tells its provider to stop, often after it has awaited a token. That request must not be refused. */
+function wrapAbort(): Restore {
+  const { prototype } = AbortController;
+  const original = Reflect.get(prototype, 'abort') as Method;
+  const abort: Method = function (...args) {
+    if (currentGuardedRun() === undefined) return original.apply(this, args);
+    return runAbortListeners(() => original.apply(this, args));
+  };
+  return replaceProperty(prototype, 'abort', { value: abort, writable: true });
+}
+
+/** Without an argument, these methods read the clock. `format` is a getter that returns a bound function. */
+function wrapDateFormats(): Restore[] {
+  if (typeof Intl === 'undefined') return [];
+  const { prototype } = Intl.DateTimeFormat;
+  const getFormat = Reflect.getOwnPropertyDescriptor(prototype, 'format')?.get as (() => Method) | undefined;
+  // The class of fake timers has no such getter, and reads their clock.
+  if (getFormat === undefined) return [];
+  const get = function (this: unknown): Method {
+    const bound = getFormat.call(this);
+    return currentGuardedRun() === undefined ? bound : withWorkflowTimeAsDefault(bound);
+  };
+  const value = withWorkflowTimeAsDefault(Reflect.get(prototype, 'formatToParts') as Method);
+  return [
+    replaceProperty(prototype, 'format', { get }),
+    replaceProperty(prototype, 'formatToParts', { value, writable: true }),
+  ];
+}
+
+function withWorkflowTimeAsDefault(format: Method): Method {
+  const wrapper: Method = function (date) {
+    return format.call(this, date === undefined ? readWorkflowTime(currentGuardedRun(), wrapper) : date);
+  };
+  return wrapper;
+}
+
+/** Returns a function that restores the property, unless other code has replaced it again. */
+function replaceProperty(owner: object, name: string, replacement: PropertyDescriptor): Restore {
+  const own = Reflect.getOwnPropertyDescriptor(owner, name);
+  Reflect.defineProperty(owner, name, { ...replacement, configurable: true, enumerable: own?.enumerable ?? true });
+  return () => {
+    const current = Reflect.getOwnPropertyDescriptor(owner, name);
+    if (current?.value !== replacement.value || current?.get !== replacement.get) return;
+    if (own === undefined) Reflect.deleteProperty(owner, name);
+    else Reflect.defineProperty(owner, name, own);
+  };
+}
