@@ -4,13 +4,22 @@ import { realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as convert } from 'esbuild';
 import { build } from 'rolldown';
-import { CHUNKS, COMMAND, COMMONJS, DIST, ENTRY_POINTS, PROGRAM, isPackage } from './package-layout.mjs';
+import {
+  CHUNKS,
+  CLI_SOURCE_BY_NAME,
+  COMMONJS,
+  DIST,
+  ENTRY_POINTS,
+  PROGRAM_SOURCE,
+  isPackage,
+} from './package-layout.mjs';
 
 /** @param {string} compiled the compiler's output folder */
 export async function bundleCode(compiled) {
+  const sources = [...ENTRY_POINTS.map((name) => [name, name]), ...Object.entries(CLI_SOURCE_BY_NAME)];
   const { output } = await build({
     cwd: compiled,
-    input: Object.fromEntries([...ENTRY_POINTS, PROGRAM, COMMAND].map((name) => [name, `./${name}.js`])),
+    input: Object.fromEntries(sources.map(([name, source]) => [name, `./${source}.js`])),
     external: isPackage,
     platform: 'node',
     preserveEntrySignatures: 'strict',
@@ -44,7 +53,7 @@ function sharedChunks(compiled) {
     return importsByEntry.get(entry).has(id);
   };
   // The first group that matches takes the module.
-  return Object.entries({ base: ['src/index', PROGRAM], runtime: ['src/index'] }).map(([name, entries]) => ({
+  return Object.entries({ base: ['src/index', PROGRAM_SOURCE], runtime: ['src/index'] }).map(([name, entries]) => ({
     debugName: name,
     name: (id, context) => (entries.every((entry) => loads(entry, id, context)) ? name : null),
   }));

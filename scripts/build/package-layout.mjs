@@ -16,11 +16,12 @@ const moduleName = (path) => path.replace(/^(\.\/)?dist\//, '').replace(/\.js$/,
 export const ENTRY_POINTS = Object.values(manifest.exports).flatMap(({ default: file }) =>
   file === undefined ? [] : [moduleName(file)],
 );
-export const PROGRAM = moduleName(manifest.bin.pulsework);
-/**
- * The CLI's main function. It is a separate file, so that tests can call the packaged CLI without starting a process.
- */
-export const COMMAND = 'src/tools/cli/main';
+export const PROGRAM_SOURCE = 'src/tools/cli/bin';
+/** The CLI's modules, by their names in dist. `main` is separate, so that tests can call it without starting a process. */
+export const CLI_SOURCE_BY_NAME = {
+  [moduleName(manifest.bin.pulsework)]: PROGRAM_SOURCE,
+  'src/cli/main': 'src/tools/cli/main',
+};
 
 /** @param {string} specifier */
 export function isPackage(specifier) {

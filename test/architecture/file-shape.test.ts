@@ -1,5 +1,5 @@
 // Rules for the names of files and folders, and for the layout of the code in them.
-import { basename } from 'node:path';
+import { basename, dirname } from 'node:path';
 import ts from 'typescript-6';
 import { expect, it } from 'vitest';
 import { filesUnder, parse, repositoryFiles, textOf } from './source-files.js';
@@ -20,6 +20,14 @@ it('no file or folder has a vague name such as utils or helpers', () => {
   const vague = code.filter((path) => /(^|[/-])(utils?|helpers?|common|manager|misc)([/.-]|$)/.test(path));
 
   expect(vague).toEqual([]);
+});
+
+it('no source folder has more than 35 files', () => {
+  const filesByFolder = Map.groupBy(filesUnder('src', 'decorators', 'dashboard-ui'), (path) => dirname(path));
+  const large = [...filesByFolder].filter(([, files]) => files.length > 35).map(([folder]) => folder);
+
+  expect(filesByFolder.has('src/workflow/execution')).toBe(true);
+  expect(large).toEqual([]);
 });
 
 it('only entry points are named index.ts', () => {

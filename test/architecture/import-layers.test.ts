@@ -23,7 +23,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'state',
     'base',
   ],
-  'src/core': ['records', 'handler', 'outcome', 'client', 'message', 'base'],
+  'src/core': ['formats', 'handler', 'outcome', 'client', 'message', 'base'],
   'src/tools/operations/rehearse': ['topics', 'workflows', 'identities', 'projection', 'base'],
   'src/stores/postgres': ['workflows', 'attempts', 'outbox', 'idempotency', 'database'],
   'src/stores/sqlite': ['application', 'broker', 'database'],
@@ -44,21 +44,26 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'client',
     'schedules',
     'limits',
+    'triggers',
     'intake',
     'base',
-    'releases',
+    'rollouts',
     'pauses',
     'steps',
     'reporting',
     'rerun',
-    'replay',
-    'records',
+    'execution',
+    'storage',
     'values',
     'events',
     'define',
+    'lint',
   ],
   'src/workflow/worker': ['admission', 'running', 'exit', 'leased', 'inbox', 'commands', 'publish'],
 };
+
+/** Each reader of old data belongs to the layer whose data it reads, so only the cycle check applies to this folder. */
+const OLD_FORMATS = 'src/workflow/old-formats/';
 
 const sources: ImportGraph = new Map(
   filesUnder('src', 'decorators')
@@ -80,7 +85,7 @@ function cyclesIn(graph: ImportGraph): string[] {
 }
 
 function layerViolations(graph: ImportGraph, folder: string, layers: readonly string[]): string[] {
-  const isInside = (path: string): boolean => path.startsWith(`${folder}/`);
+  const isInside = (path: string): boolean => path.startsWith(`${folder}/`) && !path.startsWith(OLD_FORMATS);
   const depth = (path: string): number => layers.findIndex((layer) => path.startsWith(`${folder}/${layer}/`));
   return [...graph]
     .filter(([path]) => isInside(path))

@@ -57,7 +57,7 @@ it('only src/system uses the globals for time, randomness, the process and the c
       // The fake clock lets promises settle between two timers, and that takes a turn of the real event loop.
       .filter((use) => !(path.startsWith('src/testing/') && use.startsWith('setImmediate ')))
       // These two files connect the command to its process.
-      .filter((use) => !(/^src\/cli\/(bin|dev-address)\.ts$/.test(path) && use.startsWith('process ')))
+      .filter((use) => !(/^src\/tools\/cli\/(bin|dev\/dev-address)\.ts$/.test(path) && use.startsWith('process ')))
       .map((use) => `${path}: ${use}`),
   );
 

@@ -9,7 +9,7 @@ const ERROR_LISTENER = /\.on\('error'/g;
 const countOf = (pattern: RegExp, text: string): number => text.match(pattern)?.length ?? 0;
 
 const programs = repositoryFiles
-  .filter((path) => /^(examples|src\/cli\/templates)\/.+\.ts$/.test(path))
+  .filter((path) => /^(examples|src\/tools\/cli\/templates)\/.+\.ts$/.test(path))
   .map((name) => ({ name, text: textOf(name) }));
 const samples = [...documentSamples(), ...programs];
 

@@ -4,7 +4,9 @@ import { expect, it } from 'vitest';
 import { ROOT, filesUnder } from '../architecture/source-files.js';
 
 it('no other entry point, including the CLI, loads the dashboard code', async () => {
-  const entryPoints = filesUnder('src', 'decorators').filter((path) => /^\w+\/(cli\/bin|[\w-]+)\.ts$/.test(path));
+  const entryPoints = filesUnder('src', 'decorators').filter((path) =>
+    /^\w+\/(tools\/cli\/bin|[\w-]+)\.ts$/.test(path),
+  );
   const { metafile } = await build({
     absWorkingDir: ROOT,
     entryPoints,

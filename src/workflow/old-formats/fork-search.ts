@@ -4,12 +4,12 @@ import { groupBy } from '../../core/base/group-by.js';
 import { ignoreOutOfReach } from '../../core/formats/damaged-data.js';
 import { FORMAT_BY_FEATURE } from '../../core/formats/journal-features.js';
 import { formatOfEntry, readRunOrigin } from '../../core/formats/workflow-journal.js';
-import type { WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
+import type { WorkflowFilter, WorkflowKey, WorkflowRecord } from '../../ports/workflow/workflow-store.js';
+import { mapInGroups, type WorkflowSizes } from '../client/bulk-groups.js';
+import type { WorkflowClient } from '../client/workflow-client.js';
 import type { WorkflowHistory } from '../client/workflow-handle.js';
 import { workflowKeyString } from '../events/workflow-ids.js';
 import { shortHash } from '../values/run-values.js';
-import { mapInGroups } from '../client/bulk-groups.js';
-import type { WorkflowOperations, WorkflowPage } from '../../tools/operations/workflows/workflow-operations.js';
 
 /** Beyond one history for each original. */
 const MAX_EXTRA_HISTORIES = 100;
@@ -22,6 +22,23 @@ const MAX_SMALL_RECORD_BYTES = CHARS_PER_PAGE / SMALL_RECORDS_PER_PAGE;
 
 type Original = Pick<WorkflowRecord, 'name' | 'id' | 'createdMs'>;
 type Candidate = Original & Pick<WorkflowRecord, 'status'>;
+
+type PageRange = Pick<WorkflowFilter, 'createdFromMs' | 'createdBeforeMs' | 'after' | 'limit'> & {
+  readonly name: string;
+};
+
+interface RecordPage {
+  readonly records: readonly WorkflowRecord[];
+  readonly hasMore: boolean;
+}
+
+/** The reads that the search needs, across workflow names. */
+export interface WorkflowReader extends WorkflowSizes {
+  clientFor(name: string): WorkflowClient;
+  search(range: PageRange & { readonly omitsValues: boolean }): Promise<RecordPage>;
+  /** Returns undefined if the page has a large record, or the store cannot tell. */
+  searchSmallRecords(range: PageRange, maxRecordBytes: number): Promise<RecordPage | undefined>;
+}
 
 export interface ForkSearch {
   /** One fork for each original that has any, by the original's key string. */
@@ -49,7 +66,7 @@ export function forkEraOf({ record, journal: [first] }: WorkflowHistory): ForkEr
  * @param untilMs the latest start of an unrecorded fork
  */
 export async function findForks(
-  operations: WorkflowOperations,
+  reader: WorkflowReader,
   workflows: readonly Original[],
   maxRecords: number,
   untilMs: number = Infinity,
@@ -60,12 +77,12 @@ export async function findForks(
     const createdMsById = new Map(originals.map(({ id, createdMs }) => [id, createdMs]));
     const createdFromMs = originals.reduce((least, { createdMs }) => Math.min(least, createdMs), Infinity);
     if (createdFromMs > untilMs) continue;
-    const inputHashes = await readInputHashes(operations, originals);
+    const inputHashes = await readInputHashes(reader, originals);
     const range = { name, createdFromMs, ...(untilMs < Infinity && { createdBeforeMs: untilMs + 1 }) };
     let recordsLeft = maxRecords;
     let historiesLeft = maxRecords === Infinity ? Infinity : originals.length + MAX_EXTRA_HISTORIES;
     const candidates: Candidate[] = [];
-    for await (const record of recordsIn(operations, range)) {
+    for await (const record of recordsIn(reader, range)) {
       const { id, status, createdMs } = record;
       const isCandidate = mayBeActiveFork(record, createdMsById.has(id)) && inputHashes.has(inputHashOf(record));
       recordsLeft -= 1;
@@ -76,25 +93,25 @@ export async function findForks(
       }
       if (isCandidate) candidates.push({ name, id, status, createdMs });
     }
-    await addForks(operations, candidates, createdMsById, forks);
+    await addForks(reader, candidates, createdMsById, forks);
   }
   return { forks, isComplete };
 }
 
-async function readInputHashes(operations: WorkflowOperations, originals: readonly Original[]): Promise<Set<string>> {
+async function readInputHashes(reader: WorkflowReader, originals: readonly Original[]): Promise<Set<string>> {
   const read = async ({ name, id }: Original): Promise<string> =>
-    inputHashOf(await operations.clientFor(name).describeOrOutline(name, id));
-  return new Set((await Array.fromAsync(mapInGroups(operations, originals, read))).flat());
+    inputHashOf(await reader.clientFor(name).describeOrOutline(name, id));
+  return new Set((await Array.fromAsync(mapInGroups(reader, originals, read))).flat());
 }
 
 async function addForks(
-  operations: WorkflowOperations,
+  reader: WorkflowReader,
   candidates: readonly Candidate[],
   createdMsById: ReadonlyMap<string, number>,
   forks: ForkSearch['forks'],
 ): Promise<void> {
-  const read = async (fork: Candidate) => ({ fork, id: await originalIdOf(operations, fork) });
-  for await (const group of mapInGroups(operations, candidates, read)) {
+  const read = async (fork: Candidate) => ({ fork, id: await originalIdOf(reader, fork) });
+  for await (const group of mapInGroups(reader, candidates, read)) {
     for (const { fork, id } of group) {
       // An older fork belongs to an earlier use of the id.
       if (id === undefined || fork.createdMs < (createdMsById.get(id) ?? Infinity)) continue;
@@ -105,7 +122,7 @@ async function addForks(
 
 /** Reads large pages of small records. The range of a page that has a large record is read again, a few at a time. */
 async function* recordsIn(
-  operations: WorkflowOperations,
+  reader: WorkflowReader,
   times: { readonly name: string; readonly createdFromMs: number; readonly createdBeforeMs?: number },
 ): AsyncGenerator<WorkflowRecord> {
   let after: WorkflowRecord | undefined;
@@ -113,13 +130,13 @@ async function* recordsIn(
   let recordsToReadWhole = 0;
   for (let hasMore = true; hasMore;) {
     const range = { ...times, after };
-    let page: WorkflowPage | undefined;
+    let page: RecordPage | undefined;
     if (recordsToReadWhole <= 0) {
-      page = await operations.searchSmallRecords({ ...range, limit: SMALL_RECORDS_PER_PAGE }, MAX_SMALL_RECORD_BYTES);
+      page = await reader.searchSmallRecords({ ...range, limit: SMALL_RECORDS_PER_PAGE }, MAX_SMALL_RECORD_BYTES);
       if (page === undefined) recordsToReadWhole = SMALL_RECORDS_PER_PAGE;
     }
     if (page === undefined) {
-      page = await operations.search({ ...range, limit: wholePageSize, omitsValues: false });
+      page = await reader.search({ ...range, limit: wholePageSize, omitsValues: false });
       recordsToReadWhole -= page.records.length;
       wholePageSize = wholePageSizeAfter(page.records);
     }
@@ -143,8 +160,8 @@ function inputHashOf(record: WorkflowRecord | undefined): string {
   return shortHash(JSON.stringify([record?.input]));
 }
 
-async function originalIdOf(operations: WorkflowOperations, { name, id }: WorkflowKey): Promise<string | undefined> {
-  const history = await operations.clientFor(name).history(name, id).catch(ignoreOutOfReach);
+async function originalIdOf(reader: WorkflowReader, { name, id }: WorkflowKey): Promise<string | undefined> {
+  const history = await reader.clientFor(name).history(name, id).catch(ignoreOutOfReach);
   const origin = history && readRunOrigin(history.journal);
   return origin?.id === id ? undefined : origin?.id;
 }

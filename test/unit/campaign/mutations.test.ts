@@ -32,9 +32,9 @@ it('draws the same mutants for a seed, and only mutants that can be applied toge
 
 describe('the search for survivors', () => {
   const mutantOf = (path: string): Mutant => mutantsOf(path, 'if (a) f();')[0]!;
-  const cli = mutantOf('src/cli/a.ts');
-  const otherCli = mutantOf('src/cli/b.ts');
-  const lint = mutantOf('src/lint/c.ts');
+  const cli = mutantOf('src/tools/cli/a.ts');
+  const otherCli = mutantOf('src/tools/cli/b.ts');
+  const lint = mutantOf('src/workflow/lint/c.ts');
   const postgres = mutantOf('src/stores/postgres/d.ts');
 
   async function search(mutants: Mutant[], failsByFile: Record<string, (mutants: readonly Mutant[]) => boolean>) {
@@ -68,8 +68,8 @@ describe('the search for survivors', () => {
     });
 
     expect(caught).toEqual([
-      'src/cli/b.ts by test/cli/near',
-      'src/lint/c.ts by test/far',
+      'src/tools/cli/b.ts by test/cli/near',
+      'src/workflow/lint/c.ts by test/far',
       'src/stores/postgres/d.ts by test/stores/a.postgres',
     ]);
     expect(survivors).toEqual([cli]);

@@ -24,7 +24,7 @@ const PROGRAM = `
   const originals = globals();
   const state = () => ({ hasParser, hasOriginals: globals().every((each, at) => each === originals[at]) });
 
-  const { loadConfig } = await import(${source('cli/load-config')});
+  const { loadConfig } = await import(${source('tools/cli/load-config')});
   const { embedded } = await import(${source('embedded')});
   const { consoleLogger, Runtime } = await import(${source('index')});
   const { Workflows, defineWorkflow, memoryWorkflowStore } = await import(${source('workflow')});

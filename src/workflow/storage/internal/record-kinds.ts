@@ -62,21 +62,21 @@ export const RECORD_KINDS = {
   callbackKey: {
     prefix: 'pulsework/callbacks/',
     form: 'controller',
-    controller: 'intake/callback-key-controller.ts',
+    controller: 'triggers/callback-key-controller.ts',
     cleanup: 'when-idle',
   },
   /** A start that waits for the end of a stopped run, by workflow id. */
   nextRun: {
     prefix: 'pulsework/next-run/',
     form: 'controller',
-    controller: 'intake/next-run-controller.ts',
+    controller: 'intake/id-reuse/next-run-controller.ts',
     cleanup: 'when-idle',
   },
   /** The triggers of one version, and the messages that older workers have forwarded to it, by version. */
   triggers: {
     prefix: 'pulsework/triggers/',
     form: 'controller',
-    controller: 'intake/trigger-forwarding.ts',
+    controller: 'triggers/trigger-forwarding.ts',
     cleanup: 'with-version',
   },
   /** How far each worker is behind on the topics of the triggers. */

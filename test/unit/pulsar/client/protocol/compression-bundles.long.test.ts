@@ -19,7 +19,7 @@ it.each([
     const contents = `
     export { Runtime } from './src/index.js';
     export { wire } from './src/wire.js';
-    import { decompress, loadCodec } from './src/transports/wire/protocol/compression.js';
+    import { decompress, loadCodec } from './src/pulsar/client/protocol/compression.js';
     Promise.all([1, 2, 3, 4].map(loadCodec)).then((codecs) => {
       console.log(codecs.map((codec) => decompress(codec, codec.compress(Buffer.from('ok')), 2)).join());
     });`;
