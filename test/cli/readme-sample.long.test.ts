@@ -1,4 +1,4 @@
-// The README's first sample, run with the commands that follow it, under the compiler settings of a new project.
+// The README's first sample, run with the commands around it, under the compiler settings of a new project.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -12,13 +12,18 @@ import { INSTALLED_PROGRAM, PACKAGE_UNDER_TEST } from '../support/package/packed
 import { ROOT } from '../support/repository-root.js';
 
 const CLI = INSTALLED_PROGRAM ?? '';
+const CONFIG = `
+  import { defineConfig } from 'pulsework/operations';
+  import { Labelling } from './src/labels.js';
+  export default defineConfig({ handlers: [Labelling] });
+`;
 
-/** The first TypeScript block of the README, and the two blocks that follow it. */
-function readFirstSample(): { config: string; commands: string[][]; output: string } {
+/** The first TypeScript block of the README, the command before it, and the two blocks that follow it. */
+function readFirstSample(): { handler: string; dev: string[]; publish: string[]; output: string } {
   const blocks = [...textOf('README.md').matchAll(/^```(\w+)\n(.*?)^```$/gms)];
   const start = blocks.findIndex(([, language]) => language === 'ts');
-  const [config = '', script = '', output = ''] = blocks.slice(start).map(([, , text]) => text);
-  return { config, commands: script.trim().split('\n').map(argumentsOf), output };
+  const [setUp = '', handler = '', publish = '', output = ''] = blocks.slice(start - 1).map(([, , text]) => text);
+  return { handler, dev: argumentsOf(setUp.trim().split('\n').at(-1)!), publish: argumentsOf(publish), output };
 }
 
 /** The arguments after `npx pulsework`, without their quotes. */
@@ -27,7 +32,7 @@ function argumentsOf(command: string): string[] {
   return [...words].map(([word, quoted]) => quoted ?? word);
 }
 
-function createProject(config: string): string {
+function createProject(handler: string): string {
   const root = mkdtempSync(join(tmpdir(), 'pulsework-readme-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   mkdirSync(join(root, 'node_modules'));
@@ -37,14 +42,14 @@ function createProject(config: string): string {
   }
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(root, 'tsconfig.json'), TSCONFIG);
-  writeFileSync(join(root, 'pulsework.config.ts'), config);
+  mkdirSync(join(root, 'src'));
+  writeFileSync(join(root, 'src/labels.ts'), handler);
   return root;
 }
 
-it("the README's first sample prints its output, and dead-letters an order without an address", async () => {
-  const { config, commands, output } = readFirstSample();
-  const [dev = [], publish = []] = commands;
-  const options = { cwd: createProject(config), env: {} };
+it("the README's first sample prints its output, and dead-letters a parcel without an address", async () => {
+  const { handler, dev, publish, output } = readFirstSample();
+  const options = { cwd: createProject(handler), env: {} };
   const run = async (...args: string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, [CLI, ...args], options)).stdout;
   // The default ports may be in use on this machine.
@@ -64,11 +69,13 @@ it("the README's first sample prints its output, and dead-letters an order witho
 
   await run(...publish);
 
-  expect(output).toContain('A-1');
+  expect(output).toContain('P-1');
   await expect.poll(() => printed).toContain(`\n${output}`);
 
-  await run('publish', 'orders', '--data', '{"id":"A-2","address":""}');
+  await run('publish', 'parcels', '--data', '{"id":"P-2","address":""}');
 
+  await expect.poll(() => printed).toContain('dead-lettered');
+  writeFileSync(join(options.cwd, 'pulsework.config.ts'), CONFIG);
   await expect.poll(() => run('dead-letters', 'list')).toContain('no address');
-  expect(printed).not.toContain('shipped A-2');
+  expect(printed).not.toContain('labelled P-2');
 });
