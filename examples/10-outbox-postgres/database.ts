@@ -1,11 +1,11 @@
-// Creates temporary schemas in the database at POSTGRES_URL and drops them at the end.
+// Creates temporary schemas in the database at DATABASE_URL and drops them at the end.
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 
-const url = process.env['POSTGRES_URL'] ?? '';
+const url = process.env['DATABASE_URL'] ?? '';
 if (url === '') {
   console.error(
-    'this example needs a PostgreSQL: set POSTGRES_URL, e.g. postgres://postgres:secret@localhost:5432/postgres',
+    'this example needs a PostgreSQL: set DATABASE_URL, e.g. postgres://postgres:secret@localhost:5432/postgres',
   );
   process.exit(1);
 }

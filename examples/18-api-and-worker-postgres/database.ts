@@ -22,7 +22,7 @@ function logLostConnection({ message }: Error): void {
 
 /** Connects on first use. Pulsework keeps its tables in a second schema. */
 export function postgresDatabase(schema = 'shop'): Database {
-  const pool = new pg.Pool({ connectionString: process.env['POSTGRES_URL'] });
+  const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] });
   pool.on('error', logLostConnection);
   const stores = { pool, schema: `${schema}_pulsework` };
   const outbox = postgresOutbox(stores);

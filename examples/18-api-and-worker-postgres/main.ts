@@ -12,10 +12,10 @@ import { fulfilment, invoice, parcelsSent } from './contracts.js';
 import { postgresDatabase } from './database.js';
 import { workerConfig } from './worker.js';
 
-const connectionString = process.env['POSTGRES_URL'];
+const connectionString = process.env['DATABASE_URL'];
 if (!connectionString) {
   console.error(
-    'this example needs a PostgreSQL: set POSTGRES_URL, e.g. postgres://postgres:secret@localhost/postgres',
+    'this example needs a PostgreSQL: set DATABASE_URL, e.g. postgres://postgres:secret@localhost/postgres',
   );
   process.exit(1);
 }

@@ -5,7 +5,7 @@ import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { orderWorkflow } from './order.js';
 
-const pool = new pg.Pool({ connectionString: process.env['POSTGRES_URL'] }).on('error', console.error);
+const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] }).on('error', console.error);
 
 export default defineConfig({
   namespace: process.env['PULSEWORK_NAMESPACE'] || 'public/default',

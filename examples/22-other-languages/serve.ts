@@ -9,7 +9,7 @@ import { listen } from './listen.js';
 import { order } from './order.js';
 import { workflowRoutes } from './routes.js';
 
-const pool = new pg.Pool({ connectionString: process.env['POSTGRES_URL'] }).on('error', console.error);
+const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] }).on('error', console.error);
 const namespace = process.env['PULSEWORK_NAMESPACE'] || 'public/default';
 const { runtime } = await startApplication({ namespace }, wireFromEnv());
 const workflows = await WorkflowClient.connect({ runtime, store: postgresWorkflowStore({ pool }), contracts: [order] });

@@ -26,11 +26,11 @@ it.each(names.filter((name) => !needsPostgres(name)))('example %s prints its exp
 });
 
 it.each(names.filter(needsPostgres))(
-  'example %s exits with a one-line error when POSTGRES_URL is not set',
+  'example %s exits with a one-line error when DATABASE_URL is not set',
   async (name) => {
-    const run = await runProgram(`examples/${name}/main.ts`, { env: { PULSAR_URL: '', POSTGRES_URL: '' } });
+    const run = await runProgram(`examples/${name}/main.ts`, { env: { PULSAR_URL: '', DATABASE_URL: '' } });
 
-    const stderr = expect.stringMatching(/^this example needs a PostgreSQL: set POSTGRES_URL, .*\n$/) as string;
+    const stderr = expect.stringMatching(/^this example needs a PostgreSQL: set DATABASE_URL, .*\n$/) as string;
     expect(run).toEqual({ stdout: '', stderr, exit: 1 });
   },
 );

@@ -10,7 +10,7 @@ const EXAMPLE = 'examples/18-api-and-worker-postgres';
 test('the API example prints its expected output on Pulsar and PostgreSQL', async ({ pulsar, skip }) => {
   const url = await postgresUrlForTest(skip);
 
-  const run = await runProgram(`${EXAMPLE}/main.ts`, { env: { PULSAR_URL: pulsar.serviceUrl, POSTGRES_URL: url } });
+  const run = await runProgram(`${EXAMPLE}/main.ts`, { env: { PULSAR_URL: pulsar.serviceUrl, DATABASE_URL: url } });
 
   const stderr = `connecting to ${pulsar.serviceUrl}\n`;
   expect(run).toEqual({ stdout: textOf(`${EXAMPLE}/expected-output.txt`), stderr, exit: 0 });

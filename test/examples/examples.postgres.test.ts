@@ -9,7 +9,7 @@ import { runProgram } from '../support/process/run-node.js';
 const names = readdirSync(join(ROOT, 'examples')).filter((name) => name.endsWith('-postgres'));
 
 test.for(names)('example %s prints its expected output and leaves no schema behind', async (name, { postgres }) => {
-  const env = { PULSAR_URL: '', POSTGRES_URL: postgres.url };
+  const env = { PULSAR_URL: '', DATABASE_URL: postgres.url };
   const run = await runProgram(`examples/${name}/main.ts`, { env });
 
   const stdout = readFileSync(join(ROOT, 'examples', name, 'expected-output.txt'), 'utf8');

@@ -77,7 +77,7 @@ export async function openShop(pulsar: SharedPulsar, connectionString: string, l
   const env = {
     ...process.env,
     PULSAR_URL: pulsar.serviceUrl,
-    POSTGRES_URL: connectionString,
+    DATABASE_URL: connectionString,
     PULSEWORK_NAMESPACE: namespace,
     ORDERS_URL: `${api.url}/orders`,
     BANK_URL: bank.url,

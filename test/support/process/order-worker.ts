@@ -16,6 +16,6 @@ const definition = defineWorkflow({
     return example.run(flow, input as never);
   },
 });
-const store = postgresWorkflowStore({ pool: new pg.Pool({ connectionString: process.env['POSTGRES_URL'] }), schema });
+const store = postgresWorkflowStore({ pool: new pg.Pool({ connectionString: process.env['DATABASE_URL'] }), schema });
 const workflows = { store, definitions: [definition], leaseMs: 3_000, scanIntervalMs: 500 };
 await startApplication({ namespace: process.env['PULSEWORK_NAMESPACE'], workflows }, wireFromEnv());
