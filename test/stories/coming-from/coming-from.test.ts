@@ -92,10 +92,12 @@ describe('a call that must not repeat', () => {
     let count = 0;
     const fleet = await startFleet(({ sleep }) => {
       const post = () => (count++, sleep(minutes(3)));
-      const { announce } = loadRecipe('coming-from', 'announce.ts', { post }) as {
-        announce: (flow: ExtendedFlow, text: string) => Promise<void>;
+      const { Announce } = loadRecipe('coming-from', 'announce.ts', { post }) as {
+        Announce: new () => { run(flow: ExtendedFlow, text: string): Promise<void> };
       };
-      return announcing((flow) => (isGuarded ? announce(flow, 'hello') : flow.step('post', post, ONE_ATTEMPT)));
+      return announcing((flow) =>
+        isGuarded ? new Announce().run(flow, 'hello') : flow.step('post', post, ONE_ATTEMPT),
+      );
     });
 
     expect(await announceThrough(fleet, event)).toBe(status);

@@ -32,8 +32,8 @@ function withPg(postgres: PostgresPlace): new () => object {
   function Pool(options: pg.PoolConfig) {
     return poolIn(postgres, options);
   }
-  const quiet = { console: { error: () => undefined } };
-  const sample = loadRecipe('outages', 'order-records.ts', quiet, { pg: { Pool } });
+  const globals = { console: { error: () => undefined }, process: { env: { DATABASE_URL: postgres.url } } };
+  const sample = loadRecipe('outages', 'order-records.ts', globals, { pg: { Pool } });
   return (sample as { OrderRecords: new () => object }).OrderRecords;
 }
 
