@@ -1,6 +1,6 @@
 // The checkout of docs/guides/workflows/workflow-callbacks.md, as it is printed, leaves no payment open and ships nothing unpaid.
 import { hours, minutes, poison } from 'pulsework';
-import type { WorkflowDefinition } from 'pulsework/workflow';
+import type { WorkflowClass } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { loadRecipe } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
@@ -15,8 +15,8 @@ async function placeOrder() {
   const warehouse = { hasStock: true, shipments: 0 };
   const ship = () => (warehouse.hasStock ? ++warehouse.shipments : poison('out of stock'));
   const recipe = loadRecipe('workflow-callbacks', 'provider-checkout.ts', { provider, ship });
-  const { checkout } = recipe as { checkout: WorkflowDefinition };
-  const fleet = await startFleet({ ...running(checkout), status: false });
+  const { Checkout } = recipe as { Checkout: WorkflowClass };
+  const fleet = await startFleet({ ...running(Checkout), status: false });
   await fleet.workflows.start('checkout', { id: 'A-1', input: { cents: 100 } });
   await fleet.advanceBy(minutes(1));
   return {

@@ -98,7 +98,7 @@ const chat = defineWorkflow({
 async function serveTokens(runtime: Runtime, client: WorkflowClient) {
   const api = { terminate: () => Promise.resolve(), reachDeadline: (): void => undefined, isPoolOpen: true };
   // Each import of the two samples finds its names here.
-  const require = () => ({ once, PulseworkError, answer: chat, runtime });
+  const require = () => ({ once, PulseworkError, Answer: chat, runtime });
   const { sendTokens } = loadRecipe('workflow-streams', 'send-tokens.ts', {
     require,
     client,

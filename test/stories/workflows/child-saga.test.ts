@@ -1,7 +1,7 @@
-// The saga of docs/guides/workflows/workflows.md, as it is printed, against a ledger and a courier outside the workers.
+// The saga of docs/guides/workflows/child-workflows.md, as it is printed, against a ledger and a courier outside the workers.
 import { hours, minutes, seconds } from 'pulsework';
 import { checkSaga, type SagaScenario } from 'pulsework/testing';
-import type { WorkflowDefinition } from 'pulsework/workflow';
+import type { WorkflowClass } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
 import { loadRecipe } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
@@ -39,7 +39,7 @@ class Provider {
 function createShop() {
   const ledger = new Provider();
   const courier = new Provider();
-  const { order, payment } = loadRecipe('workflows', 'saga.ts', {
+  const { Order: order, Payment: payment } = loadRecipe('child-workflows', 'payment.ts', {
     ledger: {
       debit: async (account: string, _cents: number, key: string) => ({ entryId: await ledger.apply(account, key) }),
       reverse: ledger.undo.bind(ledger),
@@ -47,10 +47,8 @@ function createShop() {
     courier: {
       book: courier.apply.bind(courier),
       cancel: courier.undo.bind(courier),
-      ship: (_: string, key: string) => courier.apply('parcel', key),
     },
-    sendReceipt: () => undefined,
-  }) as Record<'order' | 'payment', WorkflowDefinition>;
+  }) as Record<'Order' | 'Payment', WorkflowClass<typeof ORDER>>;
   return { ledger, courier, order, payment };
 }
 
@@ -62,7 +60,7 @@ it('the saga leaves nothing behind after any refusal, lost answer or cancellatio
       events: [{ afterMs: 0, workflow: order, id: 'A-1', start: ORDER }],
       check({ status }) {
         if (status === 'stuck') return;
-        const expected = status === 'completed' ? [ORDER.account, 'A-1', 'parcel'] : [];
+        const expected = status === 'completed' ? [ORDER.account, 'A-1'] : [];
         expect([...ledger.standing, ...courier.standing]).toEqual(expected);
       },
     };
