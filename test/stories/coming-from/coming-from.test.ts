@@ -19,7 +19,7 @@ type Request<Input> = (workflows: TestFleet['workflows'], input: Input) => Promi
 
 it('three requests a night make one scan on each of seven nights', async () => {
   const load = (declared: object) =>
-    loadRecipe('workflow-client', 'scan.ts', declared) as { scan: WorkflowDefinition; requestScan: Request<string> };
+    loadRecipe('workflow-client', 'scan.ts', declared) as { Scan: WorkflowDefinition; requestScan: Request<string> };
   const { requestScan } = load({});
   let scans = 0;
   const fleet = await startFleet(({ sleep }) =>
@@ -29,7 +29,7 @@ it('three requests a night make one scan on each of seven nights', async () => {
           sleep(seconds(5)).then(() => {
             scans++;
           }),
-      }).scan,
+      }).Scan,
     ),
   );
 

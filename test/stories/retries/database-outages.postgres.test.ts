@@ -165,7 +165,7 @@ test('a client that has lost its connection fails its next statement with a Conn
 });
 
 test('the rules of the causedBy sample match the errors of pg and of Drizzle', async ({ postgres }) => {
-  const { onError } = loadRecipe('../reference/error-rules', 'order-rules.ts') as { onError: ErrorRule[] };
+  const { onError } = loadRecipe('error-rules', 'order-rules.ts') as { onError: ErrorRule[] };
   await createTable(postgres);
   const pool = poolIn(postgres);
   await pool.query("INSERT INTO orders VALUES ('A', 1)");

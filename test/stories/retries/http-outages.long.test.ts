@@ -98,8 +98,8 @@ it('the workflow of the steps guide outlasts a refused and a reset fetch, and a 
     warehouse.behaviour = calls < 20 ? 'reset' : 'answer';
     await fetch(url, { method: 'PUT', body: 'A' });
   };
-  const { reservation } = loadRecipe('workflow-steps', 'reservation.ts', { stock: { reserve } }) as {
-    reservation: ReturnType<typeof defineWorkflow>;
+  const { Reservation: reservation } = loadRecipe('workflow-steps', 'reservation.ts', { stock: { reserve } }) as {
+    Reservation: ReturnType<typeof defineWorkflow>;
   };
   await using kit = await testRuntime(running(reservation));
   const endOf = async (id: string, input: string) => {

@@ -36,7 +36,7 @@ it("the tutorial's order ships within a minute of a crash, and is packed once", 
   class Courier {
     ship = (orderId: string) => output.log(`shipped ${orderId}`);
   }
-  const { Shipping } = loadRecipe('../getting-started', 'shipping.ts', { console: output, Courier }, { inversify }) as {
+  const { Shipping } = loadRecipe('getting-started', 'shipping.ts', { console: output, Courier }, { inversify }) as {
     Shipping: new (courier: Courier) => { run(): Promise<void> };
   };
   const fleet = await startFleet({ ...running(Shipping), resolve: () => new Shipping(new Courier()) });
