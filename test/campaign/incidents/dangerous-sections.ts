@@ -3,7 +3,7 @@ import type { PageDrills } from './drill.js';
 import { commandsOf, sectionsOf, type Block, type Section } from './page.js';
 
 const DANGEROUS_ACTION =
-  /\b(retry(?! (topic|polic|letter))|cancel|terminate|skip|discard|delete|purge|reset|redrive|replay|restore|promote|roll back)\b/i;
+  /\b(retry(?! (topic|polic|letter))|cancel|terminate|skip|discard|delete|purge|reset|redrive|replay|reprocess|restore|promote|roll back)\b/i;
 const LINK = /\[[^\]]*\]\([^)]*\)/g;
 const QUOTE_OR_COMMENT = /'[^']*'|"[^"]*"| #.*/g;
 const READ_ONLY_COMMANDS = [
@@ -29,7 +29,11 @@ export function isDangerous(section: Section): boolean {
 }
 
 /** Returns a sentence for each dangerous section without a drill, and for each entry that no longer fits the page. */
-export function coverageProblems(page: string, pageDrills: PageDrills, sections = sectionsOf(page)): string[] {
+export function coverageProblems(
+  page: string,
+  pageDrills: PageDrills,
+  sections = sectionsOf(page, pageDrills.under),
+): string[] {
   const { drills, withoutProcedure = {} } = pageDrills;
   const drilled = drills.flatMap((drill) => drill.sections);
   const excused = Object.keys(withoutProcedure);

@@ -19,6 +19,8 @@ export interface Drill {
 /** The drills of one incident page. */
 export interface PageDrills {
   readonly drills: readonly Drill[];
+  /** The `##` heading that has the incident procedures, in a guide that also teaches its subject. @default the page */
+  readonly under?: string;
   /** Sections that mention a dangerous action without telling the reader to take it there, each with its reason. */
   readonly withoutProcedure?: Readonly<Record<string, string>>;
 }

@@ -53,9 +53,15 @@ export class Section {
   }
 }
 
-/** The first section is the page's introduction, under the page's title. */
-export function sectionsOf(page: string): Section[] {
-  const text = guideText(page);
+/**
+ * The first section is the page's introduction, under the page's title.
+ * @param under selects one `##` section and its subsections instead
+ */
+export function sectionsOf(page: string, under?: string): Section[] {
+  const whole = guideText(page);
+  const text =
+    under === undefined ? whole : whole.split(/(?=\n## )/).find((part) => part.startsWith(`\n## ${under}\n`));
+  assert(text, `${page}.md has no section "${under}"`);
   return text.split(/^# |\n##+ /).flatMap((part) => {
     const [heading = ''] = part.split('\n');
     return heading === '' ? [] : [new Section(page, heading, part.slice(heading.length))];

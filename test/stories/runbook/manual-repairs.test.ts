@@ -13,6 +13,11 @@ type Checkout = (flow: ExtendedFlow, id: string) => Promise<unknown>;
 
 const releaseOf = (run: Checkout) => running(defineWorkflow({ name: 'checkout', version: 1, input: z.string(), run }));
 
+function fixOf(shop: object) {
+  const sample = loadRecipe('repair-workflows', 'refunded-by-hand.ts', { shop }) as { Checkout: new () => object };
+  return running(sample.Checkout);
+}
+
 /** Starts the order `A-1`, whose shipment fails and whose refund the bank rejects. */
 async function startFailedRefund(answerRefund: () => unknown = () => Promise.reject(new Error('bank error'))) {
   const done: string[] = [];
@@ -31,8 +36,7 @@ async function startFailedRefund(answerRefund: () => unknown = () => Promise.rej
     }),
   );
   await startOrders(fleet, 'checkout', ['A-1']);
-  const { checkout } = loadRecipe('repair-workflows', 'refunded-by-hand.ts', { shop }) as { checkout: Checkout };
-  return { fleet, done, fix: releaseOf(checkout) };
+  return { fleet, done, fix: fixOf(shop) };
 }
 
 it.each([
@@ -52,6 +56,37 @@ it.each([
 
   expect([await statuses(fleet, 'checkout'), done]).toEqual([['failed'], ['reserve', 'charge', 'release']]);
 });
+
+it.each([
+  { state: 'running', afterMs: seconds(5) },
+  { state: 'stuck', afterMs: hours(3) },
+])(
+  'an order that was refunded by hand while $state at its point of no return does not ship',
+  async ({ state, afterMs }) => {
+    const done: string[] = [];
+    const actions = ['reserve', 'release', 'charge', 'refund', 'ship'];
+    const shop = Object.fromEntries(actions.map((action) => [action, () => void done.push(action)]));
+    const fleet = await startFleet(
+      releaseOf(async (flow) => {
+        await flow.step('reserve', shop['reserve']!, { compensate: shop['release']! });
+        await flow.step('charge', shop['charge']!, { compensate: shop['refund']! });
+        await flow.step('ship', () => Promise.reject(new Error('courier error')), { compensate: 'impossible' });
+      }),
+    );
+    await startOrders(fleet, 'checkout', ['A-1']);
+    await fleet.advanceBy(afterMs);
+    expect(await statuses(fleet, 'checkout')).toEqual([state]);
+
+    await fleet.workflows.pause('checkout', 'A-1');
+    await fleet.deploy(fixOf(shop));
+    await fleet.workflows.cancel('checkout', 'A-1');
+    await fleet.workflows.unpause('checkout', 'A-1');
+    if (state === 'stuck') await fleet.workflows.resume('checkout', 'A-1');
+    await fleet.advanceBy(minutes(30));
+
+    expect([await statuses(fleet, 'checkout'), done]).toEqual([['cancelled'], ['reserve', 'charge', 'release']]);
+  },
+);
 
 it('a terminated run leaves its remaining compensations to the operator', async () => {
   const { fleet, done } = await startFailedRefund();

@@ -261,7 +261,7 @@ incident(
   'the runbook repairs 20 of 20 documents, and no other subscription sees them again',
   [
     'Find a message',
-    'Reprocess messages after a bad release',
+    'Reprocess messages after a bad deploy',
     'Run waiting retries now',
     'Pause workflows while you fix a bug',
     'Retry failed workflows',
@@ -319,7 +319,7 @@ incident(
 );
 
 const CORRECT_CHARGES = 'Correct wrong charges';
-const CORRECT_WORKFLOWS = 'Correct the workflows that a bad release started';
+const CORRECT_WORKFLOWS = 'Replace workflows that have a wrong input';
 
 function skipWithoutJq(skip: TestContext['skip']): void {
   skip(spawnSync('jq', ['--version']).status !== 0, 'jq is not installed');
@@ -473,7 +473,7 @@ incident(
 
 incident(
   '20 wrong keys are corrected, and the other keys are not replayed',
-  ['Replay only the wrong keys'],
+  ['Reprocess only the wrong keys'],
   async (site, expect) => {
     const { wrongIds, pricedIds, expectCorrected } = await deployWrongQuotes(site, expect);
     const shell = await site.openShell();

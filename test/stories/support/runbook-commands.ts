@@ -32,13 +32,13 @@ const WITH_STORY = new Set([
   "Stay within a provider's limit",
   'Serve other tenants during a flood',
   'Find a message',
-  'Reprocess messages after a bad release',
+  'Reprocess messages after a bad deploy',
   'Continue a stuck workflow',
   'Pause workflows while you fix a bug',
   'Retry failed workflows',
   'Correct wrong charges',
-  'Correct the workflows that a bad release started',
-  'Replay only the wrong keys',
+  'Replace workflows that have a wrong input',
+  'Reprocess only the wrong keys',
   'Correct orders that are still unpaid',
   'Rerun a step in completed workflows',
   'Free a full disk',
@@ -47,7 +47,7 @@ const WITH_STORY = new Set([
 /** An indented line continues a command. */
 export function commandsBySection(name: string): (readonly [string, string[]])[] {
   return guideText(name)
-    .split('\n## ')
+    .split(/\n##+ /)
     .map((section) => {
       const commands = blocksOf(section, 'sh').flatMap((block) => block.replaceAll(/\\\n */g, '').split(/\n(?! )/));
       return [section.split('\n')[0]!, commands] as const;

@@ -112,7 +112,7 @@ const fullLetterTopic: Drill = {
 
     await site.run('timeout -s INT -k 60 20 pulsework dead-letters redrive --handler index --yes', { mayFail: true });
     if (site.section(QUOTA).says('export, purge and import')) {
-      const repair = site.section('Purge and restore dead letters', 'repair-dead-letters');
+      const repair = site.section('Purge and restore dead letters', 'dead-letters');
       const selectsHandler = site.section(QUOTA).says('`--handler` in place of `--cause`');
       const names = selectsHandler ? { '--cause undecodable': '--handler index' } : {};
       await site.paste(repair.block(0), { variables: { UNTIL: now() }, names });
@@ -147,7 +147,7 @@ const shorterRetention: Drill = {
 
     const retention = await site.servers.admin.call('GET', path);
     assert.deepEqual(retention, { retentionTimeInMinutes: 7 * 24 * 60, retentionSizeInMB: 50 * 1024 });
-    section.requireWarning('A shorter retention deletes messages that you could otherwise replay', section.block(0));
+    section.requireWarning('A shorter retention deletes messages that you could otherwise reprocess', section.block(0));
     await site.run('pulsework resume Billing.charge');
     await site.expectEffects({ 'waiting-1': ['charge'] });
   },
@@ -214,8 +214,8 @@ const skippedImport: Drill = {
     const SINCE = now();
     await site.publishIds('orders', imported);
     await untilNoBacklog(site, 'orders', 'billing');
-    if (section.says('replay the corrected messages with `--again`')) {
-      const replay = site.section('Reprocess messages after a bad release', 'repair-messages').block(0);
+    if (section.says('reprocess the corrected messages with `--again`')) {
+      const replay = site.section('Reprocess messages after a bad deploy', 'repair-messages').block(0);
       const names = { '--handler index': '--handler Billing.charge' };
       await site.pasteTwice(replay, { variables: { SINCE, UNTIL: now() }, names, mayFail: true });
     }

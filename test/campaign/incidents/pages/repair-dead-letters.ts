@@ -6,4 +6,5 @@ import { REDRIVES } from './repair-dead-letters/redrives.js';
 
 export const repairDeadLetters: PageDrills = {
   drills: [...REDRIVES, ...PURGES, JAVA_LETTERS],
+  under: 'Repair dead letters',
 };

@@ -81,10 +81,10 @@ const redrive: Drill = {
 
 const replay: Drill = {
   title: "a replay repeats only one tenant's messages, each time that it is pasted",
-  sections: ['Replay the messages of one tenant'],
+  sections: ['Reprocess the messages of one tenant'],
   service,
   async run(site) {
-    const section = site.section('Replay the messages of one tenant');
+    const section = site.section('Reprocess the messages of one tenant');
     const block = section.block(0);
     await site.deploy('fixed');
     const healthy = keepMailing(site);
@@ -103,7 +103,7 @@ const replay: Drill = {
     await healthy.audit();
     await site.run('pulsework pause Mailer.send');
     await send(site, 'mails', 'south-2');
-    const adminUrl = section.says('Set `PULSAR_ADMIN_URL` for that replay') ? '' : 'env -u PULSAR_ADMIN_URL';
+    const adminUrl = section.says('Set `PULSAR_ADMIN_URL` for that command') ? '' : 'env -u PULSAR_ADMIN_URL';
     const command = `RELEASE=only-north ${adminUrl} pulsework replay --handler Mailer.send --since 6h --yes`;
     assert.match(await site.run(`${command} 2>&1`, { mayFail: true }), /Replayed \d+ of/);
     await site.run('pulsework resume Mailer.send');
@@ -142,7 +142,7 @@ const workflows: Drill = {
     await send(site, 'invoices', 'south-2');
     await site.expectEffects({ 'south-2': ['bill'] });
     await site.paste(section.block(0));
-    const cancellation = site.section('Cancel runs that should not have started', 'repair-steps');
+    const cancellation = site.section('Cancel runs that should not have started', 'repair-workflows');
     const selection = {
       names: { checkout: 'invoice', '--since': '--attribute tenant=north --since' },
       variables: { SINCE: '1h', UNTIL: new Date().toISOString() },

@@ -250,7 +250,7 @@ const providerLimit: Drill = {
     await site.pasteTwice(section.block(1));
     await site.expectEffects(each([...rejected, 'waiting-1'], ['sync']));
 
-    await site.paste(site.section("Share a provider's limit", 'fairness').block(0));
+    await site.paste(site.section("Share a provider's limit", 'tenants').block(0));
     await site.addSamplesOf('tenants');
     await site.deploy('shared-limit');
     await site.pasteTwice(section.block(2));

@@ -1,4 +1,4 @@
-// The shop that docs/guides/incidents/database-incidents.md and docs/guides/incidents/database-incidents.md name. An id begins with the kind of its order.
+// The shop that docs/guides/incidents/database-incidents.md names. An id begins with the kind of its order.
 import pg from 'pg';
 import { days, defineHandler, effects, fixedBackoff, seconds, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import type { Order } from './checkout-order.js';
 import { call, callOrRefuse, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
 
-type Checkout = (flow: ExtendedFlow, id: string) => Promise<void>;
+type Checkout = new () => { run(flow: ExtendedFlow, id: string): Promise<void> };
 
 const GIVES_UP = { maxDeliveries: 2, backoff: fixedBackoff(100) };
 const RETRIES = { maxDeliveries: 1_000, backoff: fixedBackoff(seconds(2)) };
@@ -18,7 +18,7 @@ const shop = Object.fromEntries(
   ['reserve', 'release', 'charge', 'refund', 'ship'].map((action) => [action, (id: string) => call(action, id)]),
 );
 const sample =
-  RELEASE === 'early-return' ? await importSample<{ checkout: Checkout }>('refunded-by-hand', { shop }) : undefined;
+  RELEASE === 'early-return' ? await importSample<{ Checkout: Checkout }>('refunded-by-hand', { shop }) : undefined;
 
 /** A call that is answered within one turn of the event loop blocks no run, so a timer follows it. */
 async function audit(id: string): Promise<void> {
@@ -92,7 +92,7 @@ const definition = defineWorkflow({
       attributes: ({ payload }) => ({ source: payload.source ?? 'shop' }),
     }),
   ],
-  run: (flow, order) => (sample === undefined ? checkout(flow, order) : sample.checkout(flow, order.id)),
+  run: (flow, order) => (sample === undefined ? checkout(flow, order) : new sample.Checkout().run(flow, order.id)),
 });
 
 export default defineConfig({

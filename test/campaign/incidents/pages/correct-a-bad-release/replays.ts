@@ -29,10 +29,10 @@ function nextCommandOf(output: string): string {
 
 export const replacedQuotes: Drill = {
   title: 'wrong quotes are replaced once and get their approvals again, and a paused one after a repeat',
-  sections: ['Correct the workflows that a bad release started'],
+  sections: ['Replace workflows that have a wrong input'],
   service,
   async run(site) {
-    const section = site.section('Correct the workflows that a bad release started');
+    const section = site.section('Replace workflows that have a wrong input');
     await deployBadRelease(site, 'quote');
     keepOrdering(site, 'approvals', RIGHT_QUOTE);
     const unapproved = ['high-waiting', 'high-paused', 'high-cancelled', 'high-sample'];
@@ -54,7 +54,7 @@ export const replacedQuotes: Drill = {
     await site.expectEffects({ ...each(unapproved, ['save 1900', 'save 1000']), 'high-sample': ['save 1900'] });
     await site.run('pulsework workflows signal quote high-sample returned');
     await site.untilStatus('quote', 'high-sample', 'cancelled');
-    if (section.says('Let those runs end, and repeat the replay')) await site.paste(section.block(1));
+    if (section.says('Let those runs end, and repeat the command')) await site.paste(section.block(1));
     await site.expectEffects({ 'high-sample': ['save 1900', 'refund', 'save 1000'] });
     section.requireWarning('Unpause paused runs first', section.block(1));
     section.requireWarning('start a deleted or cancelled workflow again', section.block(1));
@@ -79,10 +79,10 @@ export const replacedQuotes: Drill = {
 
 export const wrongKeys: Drill = {
   title: 'a replay by key and the commands that it prints replace only the listed quotes',
-  sections: ['Replay only the wrong keys'],
+  sections: ['Reprocess only the wrong keys'],
   service,
   async run(site) {
-    const block = site.section('Replay only the wrong keys').block(0);
+    const block = site.section('Reprocess only the wrong keys').block(0);
     await deployBadRelease(site, 'quote');
     keepOrdering(site, 'approvals', RIGHT_QUOTE);
     const quotes = ['high-1', 'high-2', 'high-unlisted'];
@@ -109,10 +109,10 @@ export const wrongKeys: Drill = {
 
 export const reusedIds: Drill = {
   title: 'with idReuse, an empty list of keys reruns nothing, and each paste reruns the listed keys',
-  sections: ['Replay only the wrong keys'],
+  sections: ['Reprocess only the wrong keys'],
   service,
   async run(site) {
-    const section = site.section('Replay only the wrong keys');
+    const section = site.section('Reprocess only the wrong keys');
     await deployBadRelease(site, 'label');
     site.keepBusy({ send: (id) => site.publishIds('orders', [id]), effects: ['print 1000'] });
     await site.publishIds('orders', ['high-1']);
@@ -130,7 +130,7 @@ export const reusedIds: Drill = {
     await site.untilStatus('label', 'high-1', 'completed');
     await site.paste(section.block(0));
     await site.expectEffects({ 'high-1': ['print 1900', 'print 1000', 'print 1000'] });
-    section.requireWarning('With `idReuse`, each replay runs their workflows again', section.block(0));
+    section.requireWarning('With `idReuse`, each command runs their workflows again', section.block(0));
   },
 };
 

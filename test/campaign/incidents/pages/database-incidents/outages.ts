@@ -111,7 +111,7 @@ export const ownQueriesFail: Drill = {
     await site.expectEffects({ 'late-bill': ['charge'], 'stock-late': SHIPPED, 'early-bill': [], 'stock-early': [] });
 
     if (after.says('[Redrive the messages]')) {
-      const redrive = linkedBlock(site, 'repair-dead-letters', 'Recover from a wave of dead letters', 'redrive');
+      const redrive = linkedBlock(site, 'dead-letters', 'Redrive dead letters', 'redrive');
       await site.pasteTwice(redrive, { names: { ' --fingerprint "$FINGERPRINT"': '' } });
     }
     if (after.says('[retry the failed ones]')) {

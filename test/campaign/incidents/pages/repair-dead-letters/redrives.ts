@@ -10,7 +10,7 @@ import type { Drill } from '../../drill.js';
 import { each, numbered } from '../../numbered.js';
 import { commandsOf } from '../../page.js';
 
-const WAVE = 'Recover from a wave of dead letters';
+const WAVE = 'Redrive dead letters';
 
 const wave: Drill = {
   title: 'the valid letters of a wave are charged once, also if a failed attempt has paid',

@@ -6,7 +6,7 @@ import type { Drill } from '../../drill.js';
 import { each } from '../../numbered.js';
 import type { Site } from '../../site.js';
 
-const HEADING = 'Reprocess messages after a bad release';
+const HEADING = 'Reprocess messages after a bad deploy';
 const service = new URL('../../services/message-handlers.ts', import.meta.url);
 
 function keepIndexing(site: Site) {

@@ -88,7 +88,7 @@ export const lingeringRuns: Drill = {
   async run(site) {
     const section = site.section(HEADING);
     const terminate = section.block(0);
-    const retry = site.section('Continue a stuck workflow', 'repair-workflows').block(1);
+    const retry = site.section('Continue a stuck workflow').block(1);
     const shop = await openShop(site);
     const repairBank = site.ledger.disturb('refund', 'fails', ['stuck']);
     const endHang = site.ledger.disturb('ship', 'hangs', ['A-1']);

@@ -48,7 +48,7 @@ export const unansweredRequest: Drill = {
   service: new URL('../../services/remote-payments.ts', import.meta.url),
   async run(site) {
     const section = site.section('A step hangs');
-    const replay = site.section('Reprocess messages after a bad release', 'repair-messages').block(0);
+    const replay = site.section('Reprocess messages after a bad deploy', 'repair-messages').block(0);
     const since = new Date().toISOString();
     await site.startWorker();
     const workflows = await connectClient(site, ['checkout']);
@@ -72,6 +72,6 @@ export const unansweredRequest: Drill = {
     await expectAtEnd(site, 'checkout', { unanswered: ['charge', 'ship'], answered: ['charge', 'ship'] });
     await site.paste(replay, options);
     await site.expectEffects({ unanswered: ['charge', 'ship', 'charge'], answered: ['charge', 'ship'] });
-    section.requireWarning('a second replay can run the request again');
+    section.requireWarning('a second command can run the request again');
   },
 };

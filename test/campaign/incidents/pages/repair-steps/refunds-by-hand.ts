@@ -53,7 +53,7 @@ export const markedAsDone: Drill = {
     await expectAtEnd(site, 'checkout', { held: [...PAID, 'manual-refund', 'ship'] });
     section.requireWarning('Continue the run only after the command has succeeded', unpause);
 
-    if (section.says('give up on that run')) await shop.workflows.handle('checkout', 'A-1').cancel();
+    if (section.says('give up on that run')) await shop.workflows.handle('checkout', 'A-1').cancel({ force: true });
     await site.run('pulsework workflows retry-all checkout --status failed --yes');
     await letOrdersPass(site, shop);
     await expectAtEnd(site, 'checkout', { 'A-1': RELEASED });

@@ -83,7 +83,7 @@ export const troubledImport: Drill = {
   async run(site) {
     const section = site.section(HEADING);
     const cancelAll = section.block(1);
-    const retryStuck = site.section('Continue a stuck workflow', 'repair-workflows').block(2);
+    const retryStuck = site.section('Continue a stuck workflow').block(2);
     const { workflows } = await openShop(site);
     const source = 'import';
     const since = new Date().toISOString();
@@ -116,6 +116,6 @@ export const troubledImport: Drill = {
     await site.paste(retryStuck);
     await expectAtEnd(site, 'checkout', { held: REFUNDED, refunding: REFUNDED, blocked: REFUNDED });
     assert.equal(request!.code, 1);
-    section.requireWarning('A blocked run also causes that exit code');
+    section.requireWarning('A blocked run makes the command exit with 1');
   },
 };

@@ -87,7 +87,7 @@ export const givenUpWhileBlocked: Drill = {
     const [[stored]] = await Promise.all([
       site.paste(cancel, { mayFail: true }),
       site.pasteTwice(cancel, { names: { 'A-1': 'repeated' }, mayFail: true }),
-      site.paste(site.section('A cancelled workflow does not end', 'repair-steps').block(0), {
+      site.paste(site.section('A cancelled workflow does not end').block(0), {
         names: { 'A-1': 'terminated' },
       }),
     ]);

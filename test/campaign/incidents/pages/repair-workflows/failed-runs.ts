@@ -77,7 +77,8 @@ export const givenUpAfterFailure: Drill = {
     const advice = /To give up on [^`]*`([^`]+)`/.exec(section.prose)?.[1];
     assert(advice, 'the section does not say how to give up');
     for (let round = 1; round <= 2; round++) {
-      if (advice === 'cancel()') await shop.workflows.handle('checkout', 'hopeless').cancel();
+      if (advice === 'cancel({ force: true })')
+        await shop.workflows.handle('checkout', 'hopeless').cancel({ force: true });
       else await site.run(`${advice.replace('ingest', 'checkout')} --yes`, { mayFail: true });
     }
 

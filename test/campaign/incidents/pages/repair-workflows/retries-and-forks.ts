@@ -76,7 +76,7 @@ export const restartedRuns: Drill = {
   async run(site) {
     const section = site.section(HEADING);
     const retry = section.block(0);
-    const terminate = site.section('A cancelled workflow does not end', 'repair-steps').block(0);
+    const terminate = site.section('A cancelled workflow does not end').block(0);
     const workflows = await startShipping(site);
 
     const repairCourier = site.ledger.disturb('ship', 'fails', ['rerouted']);
@@ -126,7 +126,7 @@ export const refundedInScope: Drill = {
     const [dryRun] = await site.paste(section.block(0), { names, mayFail: true });
     assert.match(dryRun!.output, /from.*charge/);
     await site.untilStatus('scoped', 'refunded', 'blocked');
-    const terminate = site.section('A cancelled workflow does not end', 'repair-steps').block(0);
+    const terminate = site.section('A cancelled workflow does not end').block(0);
     await site.paste(terminate, { names: { 'checkout A-1': 'scoped refunded' } });
     await expectAtEnd(site, 'scoped', { refunded: failed });
     await site.paste(section.block(2), { names });

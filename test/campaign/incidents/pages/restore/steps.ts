@@ -25,7 +25,7 @@ export async function takeBackup(site: Site): Promise<() => Promise<void>> {
  * @throws if a command fails another message, or leaves one out for a reason that the guide does not call harmless
  */
 export async function replay(site: Site, since: Date): Promise<string[]> {
-  const section = site.section('Replay the messages', 'restore');
+  const section = site.section('Replay the messages');
   const harmless = [...section.text.matchAll(HARMLESS_LINE)].map(([, words]) => words!);
   const results = await site.paste(section.block(0), { variables: { SINCE: since.toISOString() }, mayFail: true });
   const endedRuns: string[] = [];

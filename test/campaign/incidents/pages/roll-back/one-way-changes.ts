@@ -5,7 +5,7 @@ import type { Change } from '../../services/one-way-changes.js';
 import type { Site } from '../../site.js';
 
 const service = new URL('../../services/one-way-changes.ts', import.meta.url);
-const SECTION = 'Roll back a release';
+const SECTION = 'Roll back a deploy';
 
 async function deploy(site: Site, release: string, changes: readonly Change[]): Promise<void> {
   site.env['CHANGES'] = changes.join();

@@ -15,10 +15,10 @@ function keepOrdering(site: Site) {
 
 export const badCode: Drill = {
   title: 'after a pause and a rollback, waiting, dead-lettered, stuck and failed work is charged once',
-  sections: ['Roll back a release'],
+  sections: ['Roll back a deploy'],
   service,
   async run(site) {
-    const section = site.section('Roll back a release');
+    const section = site.section('Roll back a deploy');
     await site.deploy('bad-code');
     keepOrdering(site);
     site.keepBusy({ name: 'healthy-bill', send: (id) => site.publish('bills', id), effects: ['charge'] });
@@ -58,7 +58,7 @@ export const badCode: Drill = {
 
 export const missingVersion: Drill = {
   title: 'runs of a missing version keep their signals and finish on its return, unless they were terminated',
-  sections: ['Release the runs that wait for a version'],
+  sections: ['Continue the runs that wait for a version'],
   service,
   async run(site) {
     const waiting = ['waiting-signalled', 'waiting-idle', 'waiting-terminated'];
@@ -72,7 +72,7 @@ export const missingVersion: Drill = {
     await label('waiting-signalled');
     await label('waiting-terminated');
     assert.match(await site.run('pulsework rehearse', { mayFail: true }), /version 2 is gone.* 3 runs/);
-    if (site.section('Release the runs that wait for a version').says(/terminate it.* before this deploy/)) {
+    if (site.section('Continue the runs that wait for a version').says(/terminate it.* before this deploy/)) {
       await site.run('pulsework workflows cancel ship-order waiting-terminated --terminate --yes');
     }
     await site.expectEffects(each(waiting, ['pack']));
@@ -93,10 +93,10 @@ export const missingVersion: Drill = {
 
 export const scheduleInput: Drill = {
   title: 'a schedule with a newer input ticks once it is set again, and its waiting ticks run with their version',
-  sections: ['Roll back a release'],
+  sections: ['Roll back a deploy'],
   service,
   async run(site) {
-    const section = site.section('Roll back a release');
+    const section = site.section('Roll back a deploy');
     const setSchedule = (input: string) =>
       site.run(`pulsework schedules set digest eu --cron '*/2 * * * * *' --catch-up all --input '${input}'`);
     const sentTicks = () => site.ledger.effects.filter(({ action }) => action === 'send').map(({ id }) => Number(id));
@@ -113,7 +113,7 @@ export const scheduleInput: Drill = {
     await setSchedule('"eu"');
     await setSchedule('"eu"');
     await untilTickAfter(Date.now());
-    if (section.says('[release the ticks]')) await site.deploy('regions');
+    if (section.says('[continue the ticks]')) await site.deploy('regions');
 
     const ticks: string[] = [];
     for (let tick = Math.min(...sentTicks()); tick <= Math.max(...sentTicks()); tick += 2_000) ticks.push(String(tick));

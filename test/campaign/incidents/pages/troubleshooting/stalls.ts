@@ -14,7 +14,7 @@ function keepCharging(site: Site) {
 // The broker's bug is a race, so this drill shows only what its remedy does to the messages.
 const unload: Drill = {
   title: 'an unload loses nothing, and repeats a running message only in a handler without idempotent',
-  sections: ['5. If the worker is idle, ask the broker', 'Stalled subscriptions in Pulsar 4.0.7'],
+  sections: ['4. If the worker is idle, ask the broker', 'Stalled subscriptions in Pulsar 4.0.7'],
   service,
   async run(site) {
     const section = site.section('Stalled subscriptions in Pulsar 4.0.7');
@@ -28,7 +28,7 @@ const unload: Drill = {
     await site.publishIds('orders', orders);
     await site.until('the running charges', () => orders.every((id) => site.ledger.attemptsOf('charge', id) === 1));
     await site.until('the running mails', () => mailAttempts().every((attempts) => attempts === 1));
-    const [stats] = await site.paste(site.section('5. If the worker is idle, ask the broker').block(0));
+    const [stats] = await site.paste(site.section('4. If the worker is idle, ask the broker').block(0));
     assert.match(stats!.output, /"billing".*"blockedSubscriptionOnUnackedMsgs" : false/s);
 
     await site.paste(section.block(0));
