@@ -158,4 +158,7 @@ const workflows: Drill = {
   },
 };
 
-export const tenantIncidents: PageDrills = { drills: [flood, redrive, replay, workflows] };
+export const tenantIncidents: PageDrills = {
+  drills: [flood, redrive, replay, workflows],
+  under: 'Incidents of one tenant',
+};
