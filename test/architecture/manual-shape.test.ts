@@ -1,7 +1,7 @@
 // Keeps every page of the manual reachable, the manual short, and every incident in the runbook's table.
 import { basename } from 'node:path';
 import { expect, it } from 'vitest';
-import { anchorOf, manualPages, sectionOf, tableRows } from './markdown.js';
+import { anchorOf, documentSamples, manualPages, sectionOf, tableRows } from './markdown.js';
 import { textOf } from './source-files.js';
 
 const INDEX = 'docs/README.md';
@@ -43,31 +43,37 @@ it('each removed page redirects to a page that exists', () => {
   );
 });
 
-it('the production path for handlers has at most 9,000 words, including the index', () => {
+it('the production path for handlers has at most 7,000 words of prose, including the index', () => {
   const pages = pagesUnder('Production path: handlers');
 
   expect(pages).toEqual(expect.arrayContaining(['docs/getting-started.md', 'docs/guides/production/production.md']));
-  expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(9_000);
+  expect(countProseWords([INDEX, ...pages])).toBeLessThanOrEqual(7_000);
 });
 
-it('the production path with workflows has at most 16,500 words, including the index', () => {
+it('the production path with workflows has at most 12,000 words of prose, including the index', () => {
   const pages = [...pagesUnder('Production path: handlers'), ...pagesUnder('Production path: workflows')];
 
   expect(pages).toEqual(
     expect.arrayContaining(['docs/guides/workflows/workflows.md', 'docs/guides/workflows/workflow-versioning.md']),
   );
-  expect(countWords([INDEX, ...pages])).toBeLessThanOrEqual(16_500);
+  expect(countProseWords([INDEX, ...pages])).toBeLessThanOrEqual(12_000);
 });
 
 it('the README has at most 1,000 words', () => {
   expect(countWords(['README.md'])).toBeLessThanOrEqual(1_000);
 });
 
-it('the guides and the reference have at most 76,000 words of prose, without the known limits', () => {
+it('the guides and the reference have at most 60,000 words of prose, without the known limits', () => {
   const pages = manualPages.filter((path) => /^docs\/(guides|reference)\//.test(path) && path !== KNOWN_LIMITS);
 
   expect(pages).toContain(RUNBOOK);
-  expect(countProseWords(pages)).toBeLessThanOrEqual(76_000);
+  expect(countProseWords(pages)).toBeLessThanOrEqual(60_000);
+});
+
+it('the guides have at least 200 TypeScript samples', () => {
+  const samples = documentSamples().filter(({ name }) => name.startsWith('docs/guides/'));
+
+  expect(samples.length).toBeGreaterThanOrEqual(200);
 });
 
 it("the runbook's table links to each incident page as a whole, or to each of its sections", () => {
@@ -79,6 +85,6 @@ it("the runbook's table links to each incident page as a whole, or to each of it
       return headings.map((heading) => `${basename(path)}#${anchorOf(heading)}`);
     });
 
-  expect(sections).toContain('worker-incidents.md#a-dependency-is-down');
+  expect(sections).toContain('troubleshooting.md#a-dependency-is-down');
   expect(sections.filter((section) => !links.includes(section))).toEqual([]);
 });

@@ -13,7 +13,7 @@ export const standbyCommands = (tenant: string): string[] =>
   new Guide('regions.md', tenant).commandsOf('Prepare a standby');
 
 export interface SampleOptions {
-  /** Replaces the `PG*` variables, which the sample's pool would read. */
+  /** Replaces `DATABASE_URL`, which the sample's pool would read. */
   readonly databaseUrl?: string;
   /** The values that the sample only declares. */
   readonly declared?: object;

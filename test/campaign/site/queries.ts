@@ -47,7 +47,7 @@ export const TASK_QUERIES: Queries = {
   'transactions slow': ['docs/guides/handlers/transactions'],
   'noisy tenant blocks others': ['docs/guides/handlers/tenants', 'docs/guides/handlers/tenants'],
   'missing encryption key': ['docs/guides/production/personal-data'],
-  'undo steps on failure': ['docs/guides/workflows/workflows'],
+  'undo steps on failure': ['docs/guides/workflows/sagas'],
   'stream tokens from step': ['docs/guides/workflows/workflow-streams'],
   'run schedule past dates': ['docs/guides/workflows/workflow-schedules'],
   'change workflow concurrency limit': ['docs/guides/workflows/workflow-triggers'],
@@ -62,7 +62,7 @@ export const TASK_QUERIES: Queries = {
   'disable handlers in API server': ['docs/guides/start/project-setup'],
   'on-call setup checklist': ['docs/guides/incidents/runbook'],
   'workflows started with wrong input': ['docs/guides/incidents/roll-back', 'docs/guides/incidents/runbook'],
-  'prevent compensation retries exhausted': ['docs/guides/workflows/workflow-steps'],
+  'prevent compensation retries exhausted': ['docs/guides/workflows/sagas'],
   'skip backoff retry now': ['docs/guides/incidents/troubleshooting'],
 };
 
