@@ -9,7 +9,7 @@ const LONGEST = [
   'test/compat/last-manual.npm.test.ts',
   'test/consumer/consumer.npm.test.ts',
   'test/handlers/transactions/transactions.pulsar.test.ts',
-  'test/cli/tutorial.pulsar.test.ts',
+  'test/cli/init/tutorial.pulsar.test.ts',
   'test/handlers/topics/scalable-topics.pulsar.test.ts',
   'test/stories/runbook/runbook.pulsar.test.ts',
   'test/conformance/pulsar.pulsar.test.ts',

@@ -1,4 +1,4 @@
-// Runs the AttemptStore cases on the memory, file and SQLite stores. test/unit/stores/attempt-store-kill.long.test.ts
+// Runs the AttemptStore cases on the memory, file and SQLite stores. test/stores/attempt-store-kill.long.test.ts
 // kills real processes.
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

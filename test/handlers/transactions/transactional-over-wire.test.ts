@@ -5,7 +5,7 @@ import { wire } from '../../../src/wire.js';
 import { closedAfterTest } from '../../support/closed-after-test.js';
 import { ScriptedTopic, TOPIC, section } from '../../support/fakes/scripted-consumer.js';
 import { SocketClock, WireServer } from '../../support/fakes/wire-server.js';
-import { NOT_FOUND, UNGUARDED, all, cluster, order } from '../../unit/pulsar/client/cluster/transaction-kit.js';
+import { NOT_FOUND, UNGUARDED, all, cluster, order } from '../../unit/pulsar/client/transaction-kit.js';
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 const COMMIT = 0;

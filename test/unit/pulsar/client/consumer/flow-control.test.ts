@@ -12,7 +12,7 @@ import {
   section,
 } from '../../../../support/fakes/scripted-consumer.js';
 import type { Script } from '../../../../support/fakes/wire-server.js';
-import { start } from './wire-consumer-kit.js';
+import { start } from '../wire-consumer-kit.js';
 
 const ADAPTIVE = { prefetch: 2, adaptivePrefetch: true };
 
