@@ -130,7 +130,6 @@ export const SLOWEST_TESTS: readonly string[] = [
   'test/workflow/flow/workflow-services.test.ts',
   'test/unit/workflow/lint/plugin/rules.test.ts',
   'test/unit/pulsar/shared/redelivery/ordered-admission/model.test.ts',
-  'test/unit/tools/operations/workflows/bulk-actions/workflow-families.test.ts',
   'test/unit/handlers/receive/joined-subscription.test.ts',
   'test/unit/handlers/state/failure-histories.test.ts',
   'test/unit/schemas/ambiguous-unions.sampled.test.ts',

@@ -111,11 +111,18 @@ it('docs/internals/tests.md explains each suffix', () => {
   expect(explained).toEqual(Object.keys(PROJECTS_BY_SUFFIX));
 });
 
+/** A sub-folder for one source file, command or view can have a single test, so the folder above it counts too. */
+function sharesFolder(slow: string, quick: string): boolean {
+  if (!/^test\/(?:unit\/[^/]+|cli|dashboard)\/.+\//.test(slow)) return dirname(quick) === dirname(slow);
+  return quick.startsWith(`${dirname(dirname(slow))}/`);
+}
+
 it('each of the slowest files needs only Node, and `npm test` runs other tests of its folder', () => {
   const onNode = tests.filter((path) => !/\.(?:long|postgres|pulsar|prometheus|browser|npm)\.test\.ts$/.test(path));
-  const quickFolders = new Set(onNode.filter((path) => !SLOWEST_TESTS.includes(path)).map((path) => dirname(path)));
+  const quickTests = onNode.filter((path) => !SLOWEST_TESTS.includes(path));
+  const hasQuickTests = (slow: string): boolean => quickTests.some((quick) => sharesFolder(slow, quick));
 
-  expect(SLOWEST_TESTS.filter((path) => !onNode.includes(path) || !quickFolders.has(dirname(path)))).toEqual([]);
+  expect(SLOWEST_TESTS.filter((path) => !onNode.includes(path) || !hasQuickTests(path))).toEqual([]);
 });
 
 it('each settled file is an integration test, and none checks compatibility', () => {
