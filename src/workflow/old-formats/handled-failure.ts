@@ -1,6 +1,12 @@
+// Decides the *tentative* turns of a retry that release 1.9.0 or earlier has stored. Such a turn is a kept failure that
+// the code may have caught. Later retries have none.
+//
 // Another step can fail beside the one that ends the run. The journal does not show whether the work that followed
 // was a reaction to both failures, or the rest of a branch that caught its own. A retry finds out by running copies of
 // the code on the kept turns, before the failed operation has a result. The copies perform no commands.
+//
+// Suppose that after `charge` failed, a parallel branch caught a failure of `notify` and completed `log`. Only the copy
+// that receives the failure of `notify` reaches `log`, so the failure is kept and `notify` does not run again.
 import type { JournalEntry, KeptTurn } from '../../core/formats/workflow-journal.js';
 import type { Command } from '../execution/command.js';
 import type { KeptTurns } from '../execution/retries/kept-turns.js';
