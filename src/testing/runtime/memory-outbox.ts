@@ -5,6 +5,7 @@ import type { EffectStore } from '../../ports/effect-store.js';
 import { SyncOutbox } from '../../handlers/effects/outbox.js';
 import { MemoryOutboxStore, type MemoryOutboxTransaction } from '../../stores/memory/memory-outbox-store.js';
 import { MemoryEffectStore } from '../../stores/memory/memory-effect-store.js';
+import { TestKitClock } from '../../stores/memory/test-kit-clock.js';
 import { systemClock } from '../../system/system-clock.js';
 import { isKeptByCaller } from '../../system/transaction-run.js';
 
@@ -30,10 +31,11 @@ export class MemoryOutbox extends SyncOutbox<MemoryOutboxTransaction> {
 
 /**
  * Creates an in-memory outbox.
- * @param options `clock` should be the runtime's clock. Defaults to the system clock.
+ * @param options `clock` should be the runtime's clock. By default, the outbox and its `effects()` use the clock of
+ *   the test kit that runs them, and otherwise the system clock.
  */
 export function memoryOutbox(options: { readonly clock?: Clock | undefined } = {}): MemoryOutbox {
   assertValidOptions('memoryOutbox', { clock: option.methods(CLOCK_METHODS, 'e.g. a FakeClock') }, options);
-  const { clock = systemClock } = options;
+  const { clock = new TestKitClock(systemClock) } = options;
   return new MemoryOutbox(new MemoryOutboxStore(clock), clock);
 }
