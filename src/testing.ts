@@ -23,7 +23,8 @@ export type { TestRuntimeOptions } from './testing/runtime/test-runtime-options.
 export type { TestDeadLetter, TestMessage, TestOutcome } from './testing/runtime/test-topic-reader.js';
 export { TestFleet, testFleet } from './testing/fleet/test-fleet.js';
 export type { FleetDeployOptions, TestFleetOptions } from './testing/fleet/test-fleet.js';
-export type { FleetProcess, FleetRelease } from './testing/fleet/fleet-process.js';
+export type { FleetProcess } from './testing/fleet/fleet-process.js';
+export type { FleetRelease } from './testing/fleet/release-process.js';
 export type { FleetWorker } from './testing/fleet/fleet-worker.js';
 export type { FleetLogLine } from './testing/fleet/fleet-world.js';
 export type { InjectedFaults } from './pulsar/broker/clients/broker-faults.js';

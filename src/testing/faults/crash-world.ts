@@ -1,15 +1,11 @@
 // Runs a service in virtual time with one failing call, optionally crashing the process at that call. The embedded
 // broker and the stores survive, so a new runtime can recover from them. Runs are deterministic.
-import { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
-import type { ReceivedMessage } from '../../core/message/message.js';
 import type { Transport } from '../../ports/transport.js';
+import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import type { DrainReport, Runtime } from '../../handlers/runtime.js';
-import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
-import { embedded } from '../../pulsar/embedded/embedded-transport.js';
-import { FakeClock } from './fake-clock.js';
+import { SimulatedProcess, type ProcessOptions } from '../fleet/fleet-process.js';
+import { FleetWorld } from '../fleet/fleet-world.js';
 import { FaultyTransport, type CountedCall, type Fault } from './faulty-transport.js';
-import { CrashableClock } from './crashable-clock.js';
-import { readTopic } from '../runtime/read-topic.js';
 
 /** Selects which call of the first process fails (1-based, 0 for none) and how it fails. */
 export interface Cut {
@@ -23,14 +19,13 @@ export interface Cut {
 export type StartService = (
   transport: Transport,
   store: <S extends object>(store: S, methods: readonly (keyof S)[]) => S,
+  workerProcess: SimulatedProcess,
 ) => Promise<Runtime>;
 
 /** Longer than a call timeout, a graceful shutdown and a resubscribe. */
 const DRAIN_CLOCK_ADVANCE_MS = 120_000;
 
-export class CrashWorld {
-  readonly clock = new FakeClock();
-  readonly broker = new EmbeddedBroker({ clock: this.clock, transactions: { store: memoryMetadataStore() } });
+export class CrashWorld extends FleetWorld {
   readonly #failurePoint: Cut;
   readonly #startService: StartService;
   readonly #onCrashed: () => void;
@@ -38,10 +33,10 @@ export class CrashWorld {
   #runtime: Runtime | undefined;
   #crashed = false;
   #restarted = false;
-  #readerCount = 0;
 
   /** @param onGone Called when the process crashes, so that stores can release its ownership. */
-  constructor(cut: Cut, start: StartService, onGone: () => void = () => undefined) {
+  constructor(cut: Cut, start: StartService, onGone: () => void = () => undefined, workflowStore?: WorkflowStore) {
+    super('workflowCrashes', { workflowStore });
     this.#failurePoint = cut;
     this.#startService = start;
     this.#onCrashed = onGone;
@@ -64,17 +59,17 @@ export class CrashWorld {
 
   /** Starts the first process. */
   async start(): Promise<void> {
-    const inner = embedded({ broker: this.broker });
-    const clock = new CrashableClock(this.clock);
     const onGone = (): void => {
       this.#crashed = true;
-      clock.crash();
+      first.exit();
       this.#onCrashed();
-      void inner.close();
     };
-    const faulty = new FaultyTransport(inner, { ...this.#failurePoint, clock, onGone });
+    const first = this.#createProcess(
+      (inner, clock) => new FaultyTransport(inner, { ...this.#failurePoint, clock, onGone }),
+    );
+    const faulty = first.transport as FaultyTransport;
     this.#faultyTransport = faulty;
-    this.#runtime = await this.#startService(faulty, (store, methods) => faulty.store(store, methods));
+    this.#runtime = await this.#startService(faulty, (store, methods) => faulty.store(store, methods), first);
   }
 
   /** Advances time by `ms`. If the process crashed meanwhile, starts a new one and advances by `ms` again. */
@@ -88,7 +83,8 @@ export class CrashWorld {
   /** Starts a new process on the surviving state, without faults. */
   async restart(): Promise<void> {
     this.#restarted = true;
-    this.#runtime = await this.#startService(embedded({ broker: this.broker }), (store) => store);
+    const next = this.#createProcess();
+    this.#runtime = await this.#startService(next.transport, (store) => store, next);
   }
 
   /** Shuts the process down gracefully. Returns undefined if it is not running or crashes during shutdown. */
@@ -107,8 +103,7 @@ export class CrashWorld {
     return this.broker.stats(topic).subscriptions.get(subscription)?.backlog ?? 0;
   }
 
-  /** Returns all messages of a topic in order, without removing them. */
-  read(topic: string): Promise<readonly ReceivedMessage[]> {
-    return readTopic(this.broker, this.clock, topic, `crash-world-reader-${++this.#readerCount}`);
+  #createProcess(wrapTransport?: ProcessOptions['wrapTransport']): SimulatedProcess {
+    return new SimulatedProcess(this, { connects: ['steps'], wrapTransport });
   }
 }

@@ -4,6 +4,7 @@ import { TransportError } from '../../core/base/errors.js';
 import type { Clock } from '../../ports/clock.js';
 import type { InTransaction, Transaction, TransactionOptions } from '../../ports/transaction.js';
 import type { Publisher, PublisherRequest, Subscription, Transport, TransportObserver } from '../../ports/transport.js';
+import { interceptMethods } from './intercept-methods.js';
 import { overrideSubscription } from './override-subscription.js';
 import type { SchemaInfo } from '../../core/message/schemas/schema-info.js';
 
@@ -165,15 +166,9 @@ export class FaultyTransport implements Transport {
 
   /** Wraps `store` so that calls to these methods are counted and fail like broker calls. */
   store<S extends object>(store: S, methods: readonly (keyof S)[]): S {
-    return new Proxy(store, {
-      get: (target, name) => {
-        const value: unknown = Reflect.get(target, name);
-        if (typeof value !== 'function') return value;
-        const method = (...args: unknown[]): unknown => (value as (...given: unknown[]) => unknown).apply(target, args);
-        if (!(methods as readonly PropertyKey[]).includes(name)) return method;
-        return (...args: unknown[]) => this.#runOrInjectFault('store', async () => method(...args));
-      },
-    });
+    return interceptMethods(store, (method, call) =>
+      methods.includes(method as keyof S) ? this.#runOrInjectFault('store', async () => call()) : call(),
+    );
   }
 
   /** @param forget Cleans up a result that the caller never receives. */

@@ -2,6 +2,11 @@
 
 export type MethodInterceptor = (method: string, call: () => unknown, args: readonly unknown[]) => unknown;
 
+/** Returns the target with other values for some of its members. */
+export function withOverrides<T extends object>(target: T, overrides: Partial<T>): T {
+  return interceptMethods(target, (_method, call) => call(), overrides);
+}
+
 /** @param overrides replaces properties of the target. */
 export function interceptMethods<T extends object>(target: T, intercept: MethodInterceptor, overrides: object = {}): T {
   return new Proxy(target, {

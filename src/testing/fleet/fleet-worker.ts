@@ -4,8 +4,8 @@ import type { RunningApplication } from '../../tools/operations/start-applicatio
 import type { DrainReport, Runtime } from '../../handlers/runtime.js';
 import { AttemptMemory } from '../../stores/memory/memory-attempt-store.js';
 import type { Workflows } from '../../workflow/workflows.js';
-import { SimulatedProcess, type FleetRelease } from './fleet-process.js';
 import type { FleetWorld } from './fleet-world.js';
+import { ReleaseProcess, type FleetRelease } from './release-process.js';
 
 /** One worker or service of a `TestFleet`. */
 export class FleetWorker {
@@ -14,7 +14,7 @@ export class FleetWorker {
   readonly #world: FleetWorld;
   readonly #disk = new AttemptMemory();
   #release: FleetRelease;
-  #process: SimulatedProcess | undefined;
+  #process: ReleaseProcess | undefined;
   #application: RunningApplication | undefined;
 
   /** @internal */
@@ -73,7 +73,7 @@ export class FleetWorker {
 
   /** Stops the worker if it is running, and starts it again. @throws the errors of `startApplication`. */
   async restart(release: FleetRelease = this.#release): Promise<void> {
-    const workerProcess = new SimulatedProcess(this.#world, this.name, release, this.#disk);
+    const workerProcess = new ReleaseProcess(this.#world, this.name, release, this.#disk);
     await this.ensureStopped();
     this.#release = release;
     this.#process = workerProcess;
@@ -81,7 +81,7 @@ export class FleetWorker {
     this.#application = await workerProcess.start();
   }
 
-  get #running(): RunningApplication & { readonly workerProcess: SimulatedProcess } {
+  get #running(): RunningApplication & { readonly workerProcess: ReleaseProcess } {
     const workerProcess = this.#process;
     if (workerProcess?.hasExited === false && this.#application !== undefined) {
       return { ...this.#application, workerProcess };

@@ -1,11 +1,16 @@
-// The parts of a test fleet that outlive its processes: the clock, the broker, the database and the records.
+// The simulated world under every test kit: the clock, the broker, the database and the records, which outlive its
+// processes.
 import { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
 import { TransportError } from '../../core/base/errors.js';
+import type { Delay } from '../../core/base/temporal.js';
+import type { ReceivedMessage } from '../../core/message/message.js';
 import type { LogFields } from '../../ports/logger.js';
 import type { SettlementReport } from '../../ports/telemetry.js';
 import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import type { HandlerPlan } from '../../handlers/plan/handler-plan.js';
 import { memoryMetadataStore } from '../../stores/memory/memory-metadata-store.js';
+import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
+import { lendClock, type ReturnClock } from '../../stores/memory/test-kit-clock.js';
 import { embedded, type EmbeddedTransport } from '../../pulsar/embedded/embedded-transport.js';
 import type { CrashableClock } from '../faults/crashable-clock.js';
 import { FakeClock } from '../faults/fake-clock.js';
@@ -13,13 +18,16 @@ import { interceptMethods } from '../faults/intercept-methods.js';
 import { SimulatedDatabase } from '../faults/simulated-database.js';
 import { ClockDriver } from '../runtime/clock-driver.js';
 import { DeterminismCheck } from '../runtime/determinism-check.js';
+import { readTopic } from '../runtime/read-topic.js';
 import { RecordingBrokerStore } from '../runtime/recording-broker-store.js';
-import { settle, type TestKitDependencies } from '../runtime/test-kit.js';
 import type { ResolvedTestRuntimeOptions } from '../runtime/test-runtime-options.js';
 import { TestTopicReader } from '../runtime/test-topic-reader.js';
 import type { StepResultsFile } from '../step-results/step-results.js';
 import { formatWarning, isSymptom } from '../workflow/unfinished-workflow.js';
 import { UnreadReports } from './unread-reports.js';
+
+/** Idle event loop turns after which the world counts as settled. A handler may wait for one or two. */
+const IDLE_TURNS_UNTIL_SETTLED = 3;
 
 /** A warning or error that a process of a test fleet logged. */
 export interface FleetLogLine {
@@ -30,7 +38,19 @@ export interface FleetLogLine {
   readonly fields: LogFields;
 }
 
-export class FleetWorld implements TestKitDependencies {
+export interface WorldOptions {
+  /** @default a new memory store */
+  readonly workflowStore?: WorkflowStore | undefined;
+  /** The event loop turns that `settled` takes at least. */
+  readonly minTurnsToSettle?: number | undefined;
+  /** The default for the releases of a fleet. */
+  readonly strict?: boolean | undefined;
+  /** The default for the releases of a fleet. */
+  readonly stepResults?: StepResultsFile | undefined;
+}
+
+export class FleetWorld {
+  readonly options: WorldOptions;
   readonly clock: FakeClock = new FakeClock();
   readonly #record = new RecordingBrokerStore();
   readonly broker: EmbeddedBroker = new EmbeddedBroker({
@@ -43,7 +63,7 @@ export class FleetWorld implements TestKitDependencies {
   readonly database: SimulatedDatabase;
   readonly driver: ClockDriver = new ClockDriver(
     this.clock,
-    () => settle(this),
+    () => this.settled(),
     () => this.#findLastWarning(),
     () => this.determinism.throwIfFailed(),
   );
@@ -52,31 +72,80 @@ export class FleetWorld implements TestKitDependencies {
   /** The handlers of every release so far, newest first. */
   readonly #plans: HandlerPlan[] = [];
   readonly #workflowOutputs: string[] = [];
-  readonly determinism: DeterminismCheck = new DeterminismCheck('testFleet');
-  readonly isStrict: boolean;
-  readonly stepResults: StepResultsFile | undefined;
+  readonly determinism: DeterminismCheck;
   readonly topicReader: TestTopicReader = new TestTopicReader(this.#plans, this.#workflowOutputs, this.#record);
+  readonly #returnClockByStore: Map<object, ReturnClock | undefined> = new Map();
+  #readerCount: number = 0;
   #fullName: ((name: string) => string) | undefined;
   #endBrokerOutage: (() => void) | undefined;
   /** Gives each process its own random values. */
   processCount: number = 0;
 
-  constructor(workflowStore: WorkflowStore, isStrict: boolean, stepResults?: StepResultsFile) {
-    this.stepResults = stepResults;
-    this.isStrict = isStrict;
-    this.workflowStore = workflowStore;
-    this.database = new SimulatedDatabase(this.clock, workflowStore);
+  /** @param kitName the function that the test has called, for messages */
+  constructor(kitName: string, options: WorldOptions = {}) {
+    this.options = options;
+    this.determinism = new DeterminismCheck(kitName);
+    this.workflowStore = options.workflowStore ?? memoryWorkflowStore();
+    this.database = new SimulatedDatabase(this.clock, this.workflowStore);
   }
 
-  readonly getActivityCount = (): number => this.#record.publishAndAckCount + this.reports.length;
+  /** The outbox, effect and idempotency stores that the processes have used since the last `releaseUserStores`. */
+  get userStores(): readonly object[] {
+    return [...this.#returnClockByStore.keys()];
+  }
 
-  /** Resolves a name as the first release does. */
-  readonly fullTopicName = (name: string): string => this.#fullName?.(name) ?? this.broker.fullName(name);
+  /** A memory store then runs on the world's clock. */
+  addUserStore(store: object): void {
+    this.#returnClockByStore.getOrInsertComputed(store, () => lendClock(store, this.clock));
+  }
 
-  addHandlers({ plans, workflowOutputs, fullName }: ResolvedTestRuntimeOptions): void {
+  /** Call it when the test ends, because a store can outlive the test, and nobody advances the clock any more. */
+  releaseUserStores(): void {
+    for (const returnClock of this.#returnClockByStore.values()) returnClock?.();
+    this.#returnClockByStore.clear();
+  }
+
+  /** Resolves a name as the first application does. */
+  fullTopicName(name: string): string {
+    return this.#fullName?.(name) ?? this.broker.fullName(name);
+  }
+
+  /** Makes the topics of an application readable, and creates or grows its partitioned topics. */
+  addApplication({ plans, workflowOutputs, fullName, partitionCountByTopic }: ResolvedTestRuntimeOptions): void {
     this.#workflowOutputs.push(...workflowOutputs);
     this.#plans.unshift(...plans);
     this.#fullName ??= fullName;
+    for (const [topic, count] of partitionCountByTopic) {
+      const current = this.broker.partitionCount(topic);
+      if (current === 0) this.broker.createPartitionedTopic(topic, count);
+      else if (current < count) this.broker.growPartitions(topic, count);
+    }
+  }
+
+  /** Resolves when no more work can happen without advancing the clock. */
+  async settled(): Promise<void> {
+    const { minTurnsToSettle = 0 } = this.options;
+    let idleTurns = 0;
+    for (let turns = 0; turns < minTurnsToSettle || idleTurns < IDLE_TURNS_UNTIL_SETTLED; turns++) {
+      const before = this.#activityCount;
+      await this.clock.advanceBy(0);
+      idleTurns = this.#activityCount === before ? idleTurns + 1 : 0;
+    }
+  }
+
+  /** Advances time and runs all work that becomes due. @throws the failure of a strict test */
+  async advanceBy(delay: Delay): Promise<void> {
+    await this.settled();
+    await this.clock.advanceBy(delay);
+    await this.settled();
+    this.determinism.throwIfFailed();
+  }
+
+  /** Returns the messages that a new consumer of the topic would receive, in order. An unused topic has none. */
+  async read(topic: string): Promise<readonly ReceivedMessage[]> {
+    if (!this.broker.topics().includes(this.broker.fullName(topic))) return [];
+    this.#readerCount += 1;
+    return readTopic(this.broker, this.clock, topic, `test-kit-reader-${this.#readerCount}`);
   }
 
   /** Returns a transport that uses the clock of the process, and cannot connect during an outage. */
@@ -102,6 +171,10 @@ export class FleetWorld implements TestKitDependencies {
     const faults = this.broker.inject({ failPublish: { stored: false } });
     this.#endBrokerOutage = () => faults.end();
     this.broker.restart();
+  }
+
+  get #activityCount(): number {
+    return this.#record.publishAndAckCount + this.reports.length;
   }
 
   #findLastWarning(): string | undefined {

@@ -5,45 +5,22 @@ import { withDates, type MessageOptions } from '../../core/message/message.js';
 import type { MessageId } from '../../core/message/message-id.js';
 import { isTopic, topic as topicNamed, type Topic } from '../../core/message/topic.js';
 import { withoutPartition } from '../../core/message/topic-name.js';
-import type { SettlementReport } from '../../ports/telemetry.js';
 import { encodeMessage } from '../../handlers/base/message-encoder.js';
 import type { FakeClock } from '../faults/fake-clock.js';
-import type { DeterminismCheck } from './determinism-check.js';
-import type { TestTopicReader, TestDeadLetter, TestMessage, TestOutcome } from './test-topic-reader.js';
-
-/** Idle event loop turns after which the runtime counts as settled. A handler may wait for one or two. */
-const IDLE_TURNS_UNTIL_SETTLED = 3;
-
-export interface TestKitDependencies {
-  readonly clock: FakeClock;
-  readonly broker: EmbeddedBroker;
-  readonly topicReader: TestTopicReader;
-  readonly determinism: DeterminismCheck;
-  readonly reports: readonly SettlementReport[];
-  readonly fullTopicName: (name: string) => string;
-  /** Returns a counter that increases with any activity. */
-  readonly getActivityCount: () => number;
-}
-
-export async function settle({ clock, getActivityCount }: TestKitDependencies): Promise<void> {
-  for (let quiet = 0; quiet < IDLE_TURNS_UNTIL_SETTLED; quiet++) {
-    const before = getActivityCount();
-    await clock.advanceBy(0);
-    if (getActivityCount() !== before) quiet = -1;
-  }
-}
+import type { FleetWorld } from '../fleet/fleet-world.js';
+import type { TestDeadLetter, TestMessage, TestOutcome } from './test-topic-reader.js';
 
 export abstract class TestKit {
   readonly clock: FakeClock;
   /** The underlying broker, for `inject`, `unload`, `stats` and batches. */
   readonly broker: EmbeddedBroker;
-  readonly #deps: TestKitDependencies;
+  readonly #world: FleetWorld;
 
   /** @internal */
-  constructor(deps: TestKitDependencies) {
-    this.clock = deps.clock;
-    this.broker = deps.broker;
-    this.#deps = deps;
+  constructor(world: FleetWorld) {
+    this.clock = world.clock;
+    this.broker = world.broker;
+    this.#world = world;
   }
 
   /**
@@ -56,7 +33,7 @@ export abstract class TestKit {
   publish<In>(topic: Topic<In>, payload: In, options?: MessageOptions): Promise<MessageId>; // Keep last: compiler errors describe the last overload.
   async publish(topic: string | Topic<never>, payload: unknown, options: MessageOptions = {}): Promise<MessageId> {
     const name = this.#fullTopicName(topic);
-    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#deps.topicReader.codecOf(name) });
+    const target = isTopic(topic) ? topic : topicNamed(topic, { codec: this.#world.topicReader.codecOf(name) });
     return this.broker.publish(
       name,
       await encodeMessage({ topic: target, payload, options: withDates(options) }, this.clock),
@@ -65,7 +42,7 @@ export abstract class TestKit {
 
   /** Resolves when no more work can happen without advancing the clock. */
   settled(): Promise<void> {
-    return settle(this.#deps);
+    return this.#world.settled();
   }
 
   /**
@@ -73,16 +50,13 @@ export abstract class TestKit {
    * @param delay Non-negative milliseconds, or a `Temporal.Duration`.
    * @throws ConfigurationError; in a strict test, WorkflowError WORKFLOW_DIVERGED after a non-deterministic call
    */
-  async advanceBy(delay: Delay): Promise<void> {
-    await this.settled();
-    await this.clock.advanceBy(delay);
-    await this.settled();
-    this.#deps.determinism.throwIfFailed();
+  advanceBy(delay: Delay): Promise<void> {
+    return this.#world.advanceBy(delay);
   }
 
   /** The outcome of each delivery so far, in settlement order. Includes failures that are waiting for a retry. */
   outcomes(): readonly TestOutcome[] {
-    return this.#deps.reports.map((report) => this.#deps.topicReader.toTestOutcome(report));
+    return this.#world.reports.map((report) => this.#world.topicReader.toTestOutcome(report));
   }
 
   /**
@@ -90,7 +64,7 @@ export abstract class TestKit {
    * @throws ConfigurationError when no handler listens to the topic.
    */
   deadLetters(topic: string | Topic<never>): readonly TestDeadLetter[] {
-    return this.#deps.topicReader.readDeadLetters(this.#fullTopicName(topic));
+    return this.#world.topicReader.readDeadLetters(this.#fullTopicName(topic));
   }
 
   /**
@@ -98,7 +72,7 @@ export abstract class TestKit {
    * @throws ConfigurationError if the topic has no messages and no handler or workflow reads it or lists it in `publishes`.
    */
   published(topic: string | Topic<never>): readonly TestMessage[] {
-    return this.#deps.topicReader.readPublishedMessages(
+    return this.#world.topicReader.readPublishedMessages(
       this.#fullTopicName(topic),
       isTopic(topic) ? topic.codec : undefined,
     );
@@ -109,6 +83,6 @@ export abstract class TestKit {
     if (typeof topic === 'string' && topic.includes('://') && this.broker.topics().includes(topic)) {
       return withoutPartition(topic);
     }
-    return withoutPartition(this.#deps.fullTopicName(isTopic(topic) ? topic.name : topic));
+    return withoutPartition(this.#world.fullTopicName(isTopic(topic) ? topic.name : topic));
   }
 }

@@ -5,15 +5,16 @@ import { OptionChecker, hours, withoutUndefined } from '../../core/base/options.
 import { subscribesTo } from '../../core/message/topic-pattern.js';
 import { CONFIG_OPTION_NAMES, runtimeOptionsOf, type PulseworkConfig } from '../../tools/operations/config.js';
 import { WorkflowHandlers } from '../../tools/operations/workflow-handlers.js';
+import type { Plugin } from '../../ports/plugin.js';
+import type { Transport } from '../../ports/transport.js';
 import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import type { HandlerPlan } from '../../handlers/plan/handler-plan.js';
 import type { RuntimeOptions } from '../../handlers/plan/runtime-options.js';
 import { planStart, type StartPlan } from '../../handlers/plan/start-checks.js';
-import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
-import { SeededRandomValues } from '../../workflow/values/seeded-values.js';
 import { RANDOM_TEST_HOOK } from '../../workflow/base/workflows-options.js';
 import { stepResultsOption, type StepResultsFile } from '../step-results/step-results.js';
 import { replaceOrRejectRealStores } from './real-stores.js';
+import { seededRandom } from './seeded-random.js';
 
 /** A config, as for `pulsework run`. By default only mistakes in the tested code are shown, and `random` returns 0.5. */
 export interface TestRuntimeOptions
@@ -56,43 +57,44 @@ export interface ResolvedTestRuntimeOptions extends StartPlan {
   readonly partitionCountByTopic: ReadonlyMap<string, number>;
 }
 
-/**
- * @param kit The test kit's transport and defaults. Its `plugin` is installed last.
- * @throws ConfigurationError listing every problem.
- */
-export function planTestRuntime(
-  given: unknown,
-  kit: Omit<RuntimeOptions, 'handlers' | 'plugins'>,
-  plugin: object,
-  kitName: string,
-): ResolvedTestRuntimeOptions {
-  const check = new OptionChecker(kitName);
+/** The parts that a test kit adds to a config. */
+interface KitParts {
+  /** The function that the test has called. */
+  readonly name: string;
+  readonly defaults: Pick<RuntimeOptions, 'logger' | 'random'>;
+  readonly transport: Transport;
+  /** It is installed last. */
+  readonly plugin: Plugin;
+  readonly workflowStore: WorkflowStore;
+}
+
+/** @throws ConfigurationError listing every problem. */
+export function planTestRuntime(given: unknown, kit: KitParts): ResolvedTestRuntimeOptions {
+  const check = new OptionChecker(kit.name);
   const options = toOptionsObject(given, check);
   const known = CONFIG_OPTION_NAMES.filter((name) => !RESERVED_OPTIONS.includes(name));
   const accepted = [...known, 'partitions', 'workflowStore', 'realStores', 'strict', 'stepResults'];
   check.unknownOptions(options, [...accepted, ...RESERVED_OPTIONS], '', accepted);
   for (const name of RESERVED_OPTIONS) {
-    if (options[name] !== undefined) check.problem(`"${name}" is set by ${kitName}; remove it`);
+    if (options[name] !== undefined) check.problem(`"${name}" is set by ${kit.name}; remove it`);
   }
   const own = Object.fromEntries(known.map((name) => [name, options[name]]));
-  const plugins = appendPlugin(own['plugins'], plugin);
-  const { transport, ...defaults } = kit;
-  const config = { ...defaults, ...withoutUndefined(own), plugins } as PulseworkConfig;
+  const plugins = appendPlugin(own['plugins'], kit.plugin);
+  const config = { ...kit.defaults, ...withoutUndefined(own), plugins } as PulseworkConfig;
   if (config.workflows === undefined && config.outbox === undefined) {
     check.required(config, { handlers: 'an array of handlers' });
   }
-  const plan = tryPlanStart(config, transport, check);
+  const plan = tryPlanStart(config, kit.transport, check);
   check.boolean('realStores', options['realStores']);
   check.boolean('strict', options['strict']);
   checkOptions({ stepResults: stepResultsOption }, { stepResults: options['stepResults'] }, check);
   const isGuarded = plan !== undefined && options['realStores'] !== true;
   const replaced = isGuarded ? replaceOrRejectRealStores(options, plan.plans, check) : {};
-  const store = (options['workflowStore'] as WorkflowStore | undefined) ?? memoryWorkflowStore();
   const workflows = config.workflows && {
     ...testWorkflowDefaults(),
     ...withoutUndefined(config.workflows),
     definitions: config.workflows.definitions,
-    store,
+    store: kit.workflowStore,
   };
   const partitions = resolvePartitionCounts(options['partitions'], plan, check);
   if (plan === undefined || check.problems.length > 0) throw new ConfigurationError(check.problems);
@@ -110,8 +112,7 @@ export function planTestRuntime(
 
 /** Work that is due between scans has its own timer. Rare scans keep long sleeps fast. */
 function testWorkflowDefaults(): object {
-  const values = new SeededRandomValues('test runtime');
-  return { scanIntervalMs: hours(12), [RANDOM_TEST_HOOK]: () => values.next(0) / 2 ** 32 };
+  return { scanIntervalMs: hours(12), [RANDOM_TEST_HOOK]: seededRandom('test runtime') };
 }
 
 /** @throws ConfigurationError unless the argument is a handler array or an options object. */

@@ -62,10 +62,9 @@ export async function checkSaga(
     if (!isJudged && !leadsTo(faults, only)) return [];
     const scenario = newScenario();
     checkSagaScenario(scenario, check);
-    const trial = new SagaTrial(scenario, faults);
+    using trial = new SagaTrial(scenario, faults);
     const steps = await trial.play();
     const verdict = isJudged ? await trial.judge() : undefined;
-    trial.close();
     if (verdict === undefined) return steps;
     tried.push(fault);
     for (const step of steps.filter(isUndeclared)) undeclared.add(`${step.name} of ${step.workflow.name}`);

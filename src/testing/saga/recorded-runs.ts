@@ -13,6 +13,7 @@ import type {
 } from '../../ports/workflow/workflow-store.js';
 import { memoryWorkflowStore } from '../../stores/memory/memory-workflow-store.js';
 import { isInternalRecord } from '../../workflow/storage/internal/record-kinds.js';
+import { withOverrides } from '../faults/intercept-methods.js';
 
 export interface RecordedRun extends Pick<WorkflowSnapshot, 'record' | 'journal'> {
   readonly status: WorkflowStatus | 'continued';
@@ -30,13 +31,7 @@ export class RunRecorder {
   readonly #runsThatAreOver: RecordedRun[] = [];
 
   /** The store for the worker. */
-  readonly store: WorkflowStore = new Proxy(this.#memory, {
-    get: (target, name) => {
-      if (name === 'write') return (key: WorkflowKey, write: WorkflowWrite) => this.#write(key, write);
-      const value: unknown = Reflect.get(target, name);
-      return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
-    },
-  });
+  readonly store: WorkflowStore = withOverrides(this.#memory, { write: (key, write) => this.#write(key, write) });
 
   /** @param onWritten the worker receives the answer to a write only after it */
   constructor(onWritten: OnWritten) {

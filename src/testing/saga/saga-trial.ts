@@ -23,7 +23,7 @@ export interface Verdict {
   readonly error: Error | undefined;
 }
 
-export class SagaTrial {
+export class SagaTrial implements Disposable {
   readonly #scenario: SagaScenario;
   readonly #faults: readonly SagaFault[];
   readonly #definitions: readonly UninstantiatedWorkflow[];
@@ -78,9 +78,10 @@ export class SagaTrial {
     }
   }
 
-  /** Call before the next trial begins. */
-  close(): void {
+  /** Dispose of a trial before the next one begins. */
+  [Symbol.dispose](): void {
     this.#run.forgetRecords();
+    this.#run.world.releaseUserStores();
   }
 
   #findUntestedWork(): readonly string[] {

@@ -1,6 +1,7 @@
 // Tracks which workflow steps ran and which results the store recorded.
 import type { WorkflowKey, WorkflowStore, WorkflowWrite, WriteAnswer } from '../../ports/workflow/workflow-store.js';
 import { idempotencyKeyOf, toSendableKey } from '../../workflow/events/workflow-ids.js';
+import { withOverrides } from '../faults/intercept-methods.js';
 
 /** One execution of a step function. */
 export interface StepRunRecord {
@@ -32,15 +33,7 @@ export class StepRunTracker {
 
   /** Wraps `store` to track successful writes, even if the caller loses the response. */
   wrapStore(store: WorkflowStore): WorkflowStore {
-    return new Proxy(store, {
-      get: (target, name) => {
-        if (name === 'write') {
-          return (key: WorkflowKey, write: WorkflowWrite) => this.#writeAndTrackCompletedSteps(target, key, write);
-        }
-        const value: unknown = Reflect.get(target, name);
-        return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
-      },
-    });
+    return withOverrides(store, { write: (key, write) => this.#writeAndTrackCompletedSteps(store, key, write) });
   }
 
   async #writeAndTrackCompletedSteps(

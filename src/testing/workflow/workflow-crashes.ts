@@ -61,8 +61,12 @@ async function runScenarioWithFault(
 ): Promise<{ readonly run: CrashedRun; readonly calls: number }> {
   const scenarioRun = new ScenarioRun(scenario, { cut });
   const { world } = scenarioRun;
-  await scenarioRun.play((ms) => world.pass(ms));
-  await world.pass(scenario.lastsMs ?? DEFAULT_SCENARIO_DURATION_MS);
-  await world.pass(seconds(1));
-  return { run: { cut, hit: world.hit, ...(await scenarioRun.readResult()) }, calls: world.calls };
+  try {
+    await scenarioRun.play((ms) => world.pass(ms));
+    await world.pass(scenario.lastsMs ?? DEFAULT_SCENARIO_DURATION_MS);
+    await world.pass(seconds(1));
+    return { run: { cut, hit: world.hit, ...(await scenarioRun.readResult()) }, calls: world.calls };
+  } finally {
+    world.releaseUserStores();
+  }
 }
