@@ -79,9 +79,22 @@ const repeatingOrder = defineWorkflow({
   },
 });
 
+/** As a test wraps a store to delay or fail its calls. */
+function withAsyncCalls<S extends object>(store: S): S {
+  return new Proxy(store, {
+    get(target, name) {
+      const value: unknown = Reflect.get(target, name);
+      return typeof value === 'function' ? async (...args: unknown[]) => value.apply(target, args) as unknown : value;
+    },
+  });
+}
+
 const ONCE_AN_HOUR = { key: ({ payload }: { payload: string }) => payload, scope: 'orders', ttlMs: hours(1) };
 const PROTECTIONS = {
   effects: () => ({ effects: effects(orders, { ...ONCE_AN_HOUR, store: memoryOutbox().effects() }) }),
+  'effects behind a proxy': () => ({
+    effects: effects(orders, { ...ONCE_AN_HOUR, store: withAsyncCalls(memoryOutbox().effects()) }),
+  }),
   idempotent: () => ({ idempotent: idempotent(orders, { ...ONCE_AN_HOUR, store: memoryIdempotencyStore() }) }),
 };
 

@@ -1,19 +1,19 @@
 // Lets a memory store run on the clock of the test kit that uses it. A test creates its stores before that clock exists.
 import type { Clock, Timer } from '../../ports/clock.js';
 
-/** A memory store that keeps its own time has a method under this key. */
-export const BORROW_CLOCK_KEY: unique symbol = Symbol.for('pulsework.borrow-clock');
+/**
+ * A memory store that keeps its own time has its clock under this key. It is no method, because a test may wrap the
+ * store in a proxy that delays, counts or fails every call.
+ */
+export const STORE_CLOCK_KEY: unique symbol = Symbol('pulsework.store-clock');
 
 /** Ends the loan of a clock. */
 export type ReturnClock = () => void;
 
-interface ClockBorrower {
-  readonly [BORROW_CLOCK_KEY]?: (clock: Clock) => ReturnClock | undefined;
-}
-
-/** @returns undefined if `borrower` does not use the clock, like a real store or one that was given a clock. */
-export function lendClock(borrower: object, clock: Clock): ReturnClock | undefined {
-  return (borrower as ClockBorrower)[BORROW_CLOCK_KEY]?.(clock);
+/** @returns undefined for a store that does not take the clock, like a real store or one that was given a clock. */
+export function lendClock(store: object, clock: Clock): ReturnClock | undefined {
+  const own: unknown = Reflect.get(store, STORE_CLOCK_KEY);
+  return own instanceof TestKitClock ? own.borrow(clock) : undefined;
 }
 
 /** Shows the time of the newest open test kit that has lent its clock, and otherwise that of the default clock. */
@@ -46,7 +46,7 @@ export class TestKitClock implements Clock {
     this.#current.nextTurn(run);
   }
 
-  [BORROW_CLOCK_KEY](clock: Clock): ReturnClock {
+  borrow(clock: Clock): ReturnClock {
     this.#borrowed.add(clock);
     this.#switchToNewest();
     return () => {

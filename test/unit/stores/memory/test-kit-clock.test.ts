@@ -1,19 +1,19 @@
 import { expect, it } from 'vitest';
-import { TestKitClock, lendClock } from '../../../../src/stores/memory/test-kit-clock.js';
+import { TestKitClock } from '../../../../src/stores/memory/test-kit-clock.js';
 import { FakeClock } from '../../../../src/testing.js';
 
 it('a TestKitClock shows the newest borrowed clock, and its default once all are returned', () => {
   const clock = new TestKitClock(new FakeClock(1));
-  const returnFirst = lendClock(clock, new FakeClock(2));
-  const returnSecond = lendClock(clock, new FakeClock(3));
-  const returnThird = lendClock(clock, new FakeClock(4));
+  const returnFirst = clock.borrow(new FakeClock(2));
+  const returnSecond = clock.borrow(new FakeClock(3));
+  const returnThird = clock.borrow(new FakeClock(4));
   expect(clock.now()).toBe(4);
 
-  returnSecond?.();
+  returnSecond();
   expect(clock.now()).toBe(4);
-  returnThird?.();
+  returnThird();
   expect(clock.now()).toBe(2);
-  returnFirst?.();
+  returnFirst();
   expect(clock.now()).toBe(1);
 });
 
@@ -22,9 +22,9 @@ it('the elapsed time of a TestKitClock does not jump when the clock changes', as
   const clock = new TestKitClock(new FakeClock(1_000_000));
   const startMs = clock.elapsedMs();
 
-  const returnClock = lendClock(clock, kitClock);
+  const returnClock = clock.borrow(kitClock);
   await kitClock.advanceBy(500);
-  returnClock?.();
+  returnClock();
 
   expect(clock.elapsedMs() - startMs).toBe(500);
 });
@@ -32,7 +32,7 @@ it('the elapsed time of a TestKitClock does not jump when the clock changes', as
 it('a TestKitClock schedules its work on the borrowed clock', async () => {
   const kitClock = new FakeClock();
   const clock = new TestKitClock(new FakeClock());
-  lendClock(clock, kitClock);
+  clock.borrow(kitClock);
   const calls: string[] = [];
 
   clock.setTimer(500, () => calls.push('timer'));
@@ -40,8 +40,4 @@ it('a TestKitClock schedules its work on the borrowed clock', async () => {
   await kitClock.advanceBy(500);
 
   expect(calls).toEqual(['turn', 'timer']);
-});
-
-it('an ordinary clock borrows no other clock', () => {
-  expect(lendClock(new FakeClock(), new FakeClock())).toBeUndefined();
 });
