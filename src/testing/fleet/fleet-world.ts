@@ -41,8 +41,8 @@ export interface FleetLogLine {
 export interface WorldOptions {
   /** @default a new memory store */
   readonly workflowStore?: WorkflowStore | undefined;
-  /** The event loop turns that `settled` takes at least. */
-  readonly minTurnsToSettle?: number | undefined;
+  /** Ends `settled` after this many event loop turns, whatever happens in them. @default until the world is idle */
+  readonly turnsToSettle?: number | undefined;
   /** The default for the releases of a fleet. */
   readonly strict?: boolean | undefined;
   /** The default for the releases of a fleet. */
@@ -124,13 +124,9 @@ export class FleetWorld {
 
   /** Resolves when no more work can happen without advancing the clock. */
   async settled(): Promise<void> {
-    const { minTurnsToSettle = 0 } = this.options;
-    let idleTurns = 0;
-    for (let turns = 0; turns < minTurnsToSettle || idleTurns < IDLE_TURNS_UNTIL_SETTLED; turns++) {
-      const before = this.#activityCount;
-      await this.clock.advanceBy(0);
-      idleTurns = this.#activityCount === before ? idleTurns + 1 : 0;
-    }
+    const { turnsToSettle } = this.options;
+    if (turnsToSettle === undefined) await this.#runUntilIdle();
+    else for (let turns = 0; turns < turnsToSettle; turns++) await this.clock.advanceBy(0);
   }
 
   /** Advances time and runs all work that becomes due. @throws the failure of a strict test */
@@ -171,6 +167,15 @@ export class FleetWorld {
     const faults = this.broker.inject({ failPublish: { stored: false } });
     this.#endBrokerOutage = () => faults.end();
     this.broker.restart();
+  }
+
+  async #runUntilIdle(): Promise<void> {
+    let idleTurns = 0;
+    while (idleTurns < IDLE_TURNS_UNTIL_SETTLED) {
+      const before = this.#activityCount;
+      await this.clock.advanceBy(0);
+      idleTurns = this.#activityCount === before ? idleTurns + 1 : 0;
+    }
   }
 
   get #activityCount(): number {
