@@ -432,7 +432,7 @@ export class Execution {
     const unstorable = findUnstorableResult(this.workflow, this.record);
     if (unstorable === undefined) return;
     const command = this.commands[unstorable.commandIndex];
-    if (isStep(command) && command.inDoubt) this.block(unstorable.problem);
+    if (isStep(command) && command.inDoubt) this.block(unstorable.problem, unstorable.subcode);
   }
 
   /** Returns the format markers to write before a new entry. Call it before applying the entry. */

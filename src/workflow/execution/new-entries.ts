@@ -1,5 +1,6 @@
 // Completes the entries that a worker is about to record, with the decisions that a replay must not make again.
 import { toError } from '../../core/base/errors.js';
+import { findRefusedValue } from '../../core/base/refused-value.js';
 import type { JournalEntry } from '../../core/formats/workflow-journal.js';
 import type { Command } from './command.js';
 import type { StepCommand } from './commands/step.js';
@@ -54,8 +55,9 @@ export function attemptEntry(
     return { kind: 'failed', at, atMs, error, ...(late && { late }) };
   } catch (error) {
     const problem = `${toError(error).message}; correct the step, and it runs again with the same idempotency key`;
-    rememberUnstorableResult(execution.workflow, execution.record, { commandIndex: command.at, problem });
-    execution.block(problem);
+    const subcode = findRefusedValue(error) === undefined ? undefined : 'WORKFLOW_MISTAKE';
+    rememberUnstorableResult(execution.workflow, execution.record, { commandIndex: command.at, problem, subcode });
+    execution.block(problem, subcode);
     return undefined;
   }
 }

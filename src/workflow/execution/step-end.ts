@@ -193,7 +193,8 @@ export function toStoredResult(command: StepCommand, { value, refusal }: Returne
   if (refusal !== undefined) {
     const { message } = toRedactedJournalError(refusal, command.context.redact);
     const problem = `${describeCommand(command)} returned a message that cannot be sent: ${message}`;
-    throw new PulseworkError('WORKFLOW_VALUE_INVALID', problem);
+    const error = new PulseworkError('WORKFLOW_VALUE_INVALID', problem);
+    throw findRefusedValue(refusal) === undefined ? error : markRefusedValue(error);
   }
   if (command.kind === 'compensate') rejectNestedOutcome(value, `the result of ${describeCommand(command)}`);
   if (value === undefined || command.kind === 'compensate') return {};

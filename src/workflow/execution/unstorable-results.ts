@@ -1,5 +1,6 @@
 // Remembers the runs in which a step returned a value that cannot be stored. Only new code can fix that, so a worker
 // does not repeat the step, and its side effects, each time it retries the blocked workflow.
+import type { ErrorSubcode } from '../../core/base/error-subcodes.js';
 import type { WorkflowRecord } from '../../ports/workflow/workflow-store.js';
 import type { RunnableWorkflow } from '../define/runnable-workflow.js';
 
@@ -10,6 +11,7 @@ interface UnstorableResult {
   /** The step's command index. */
   readonly commandIndex: number;
   readonly problem: string;
+  readonly subcode?: ErrorSubcode | undefined;
 }
 
 const unstorableResultsByWorkflow = new WeakMap<RunnableWorkflow, Map<string, UnstorableResult>>();
