@@ -78,6 +78,24 @@ it('the end of the grace period compensates the blocked run', async () => {
   expect(test.steps).toEqual(['reserve', 'undo reserve']);
 });
 
+it('the timeout of the blocked run keeps counting, so the corrected run does not accept a late payment', async () => {
+  const limits = { timeoutMs: minutes(5) };
+  const { test } = await startWithChargeOutsideStep(limits);
+  await test.advanceBy(minutes(20));
+  await test.signal('order', 'a', 'paid');
+
+  const corrected: Run = async (flow) => {
+    await reserve(flow);
+    await flow.signal('paid');
+    await flow.step('ship', () => undefined);
+  };
+  await test.restart(define(corrected, limits));
+  await test.advanceBy(minutes(1));
+
+  expect((await test.workflows.handle('order', 'a').describe())?.status).toBe('cancelled');
+  expect(test.steps).toEqual(['reserve', 'undo reserve']);
+});
+
 it('a termination ends the blocked run without repeating its call', async () => {
   const { test, handle, bank } = await startWithChargeOutsideStep();
   await test.advanceBy(hours(1));

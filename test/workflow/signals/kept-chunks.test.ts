@@ -91,6 +91,17 @@ it.each([
   expect(valuesAndResets(await readLog(fleet))).toEqual(expected);
 });
 
+it('a step that reads its progress only in a later attempt, and writes it again, has each line once', async () => {
+  const fleet = await startCopy(async (step) => {
+    if (step.attempt > 1) await step.write('log', String(step.progress));
+    const line = `line ${step.attempt}`;
+    await step.write('log', line);
+    step.heartbeat(line);
+    if (step.attempt === 1) throw new Error('away');
+  });
+  expect(shownChunks(await readLog(fleet))).toEqual(['line 1', 'line 2']);
+});
+
 it('a retry copies 8 MB in small reads and writes, and begins again if its worker crashes halfway', async () => {
   const inner = memoryWorkflowStore();
   const largest = { read: 0, write: 0 };
