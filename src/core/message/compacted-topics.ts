@@ -1,11 +1,13 @@
 // What a publisher must avoid on a topic that is compacted, so that its keys stay readable.
-import type { EncodedPayload } from './codec.js';
+import { textCodec, type Codec, type EncodedPayload } from './codec.js';
 import { splitKeyValueSchema } from './schemas/key-value-schema.js';
 import type { ProducerOptions } from './producer-options.js';
 import type { SchemaInfo } from './schemas/schema-info.js';
 
 export const EMPTY_PROTOBUF_PROBLEM =
   'a Protobuf value whose fields all have their defaults encodes to no bytes, which would delete its key; declare a field as "optional" and set it, or publish null to delete the key';
+export const EMPTY_STRING_PROBLEM =
+  'an empty string encodes to no bytes, which would delete its key from a table; use JSON for values that can be empty, or publish null to delete the key';
 
 /** The producer cache recognises options fastest by identity. */
 const unbatchedByOriginal = new WeakMap<ProducerOptions, ProducerOptions>();
@@ -18,9 +20,21 @@ export function withoutEncryptedBatches(producer: ProducerOptions | undefined): 
   return unbatched;
 }
 
-/** Compaction takes an empty payload for a tombstone. A message without a key deletes nothing. */
-export function isEmptyProtobufValue({ payload, key }: EncodedPayload, schema: SchemaInfo | undefined): boolean {
-  if (payload?.length !== 0 || key === undefined || schema === undefined) return false;
-  const { type } = schema.type === 'key-value' ? splitKeyValueSchema(schema).value : schema;
+export function isEmptyProtobufValue(message: EncodedPayload, schema: SchemaInfo | undefined): boolean {
+  if (!looksLikeTombstone(message)) return false;
+  const type = valueTypeOf(schema);
   return type === 'protobuf' || type === 'protobuf-native';
+}
+
+export function isEmptyString(message: EncodedPayload, codec: Codec, schema: SchemaInfo | undefined): boolean {
+  return looksLikeTombstone(message) && (codec === textCodec || valueTypeOf(schema) === 'string');
+}
+
+/** Compaction takes an empty payload for a tombstone. A message without a key deletes nothing. */
+function looksLikeTombstone({ payload, key }: EncodedPayload): boolean {
+  return payload?.length === 0 && key !== undefined;
+}
+
+function valueTypeOf(schema: SchemaInfo | undefined): SchemaInfo['type'] | undefined {
+  return schema?.type === 'key-value' ? splitKeyValueSchema(schema).value.type : schema?.type;
 }

@@ -17,7 +17,7 @@ import { withoutEncryptedBatches } from '../../core/message/compacted-topics.js'
 import type { Clock } from '../../ports/clock.js';
 import { type EncodedPayload, jsonCodec } from '../../core/message/codec.js';
 import { SCHEMA_PROPERTY } from '../../core/message/schemas/schema-info.js';
-import { encodePayload, publishRefusedError, type EncodingContext } from './payload-encoder.js';
+import { encodePayload, mayHaveTable, publishRefusedError, type EncodingContext } from './payload-encoder.js';
 import { andThen } from './payload.js';
 import { encodeEventPayload, isWorkflowEvent, workflowOfEventTopic } from '../../core/formats/workflow-codec.js';
 import { asItWasMade } from '../../core/message/message-copy.js';
@@ -88,12 +88,12 @@ export function snapshotMessage(given: OutgoingMessage, audience: EncodingContex
 }
 
 function producerOptionsOf(
-  { name, producer, tombstones }: OutgoingMessage['topic'],
+  topic: OutgoingMessage['topic'],
   audience: EncodingContext | undefined,
 ): EncodedMessage['producer'] {
+  const { producer } = topic;
   if (producer?.encryptWith === undefined) return producer;
-  // The table may be in another application, and only compacted topics need tombstones.
-  return tombstones === true || audience?.hasTable?.(name) === true ? withoutEncryptedBatches(producer) : producer;
+  return mayHaveTable(topic, audience) ? withoutEncryptedBatches(producer) : producer;
 }
 
 /**

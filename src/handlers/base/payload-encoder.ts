@@ -2,7 +2,12 @@
 import { isPromise } from '../../core/base/async/is-promise.js';
 import { PulseworkError, toError } from '../../core/base/errors.js';
 import { bytesCodec, encodeIntoPooledBuffer, textCodec, type EncodedPayload } from '../../core/message/codec.js';
-import { EMPTY_PROTOBUF_PROBLEM, isEmptyProtobufValue } from '../../core/message/compacted-topics.js';
+import {
+  EMPTY_PROTOBUF_PROBLEM,
+  EMPTY_STRING_PROBLEM,
+  isEmptyProtobufValue,
+  isEmptyString,
+} from '../../core/message/compacted-topics.js';
 import type { OutgoingMessage, Topic } from '../../core/message/topic.js';
 import { encodeEventPayload, isWorkflowEvent, type WorkflowCodec } from '../../core/formats/workflow-codec.js';
 import { markRefusedValue } from '../../core/base/refused-value.js';
@@ -85,7 +90,7 @@ function encodeValidated(
     return { payload: encodeEventPayload(value, undefined) };
   }
   const encoded = encode(outgoing, value);
-  if (topic.tombstones === true) assertNotMistakenForTombstone(outgoing, encoded);
+  if (encoded.payload?.length === 0) assertNotMistakenForTombstone(outgoing, encoded, audience);
   const changes = topic.codec.writesPlainJson === true ? findLossyConversions(value) : undefined;
   // Ignore changes to fields that the validator strips.
   const loss = describeDroppedContent(changes, result);
@@ -95,10 +100,27 @@ function encodeValidated(
   return checkHandlersCanDecode(topic, encoded, changes, audience);
 }
 
-function assertNotMistakenForTombstone({ topic, options }: OutgoingMessage, { payload, key }: EncodedPayload): void {
-  if (isEmptyProtobufValue({ payload, key: key ?? options.key }, topic.codec.pulsar?.schema)) {
+function assertNotMistakenForTombstone(
+  { topic, options }: OutgoingMessage,
+  { payload, key }: EncodedPayload,
+  audience: EncodingContext | undefined,
+): void {
+  const message = { payload, key: key ?? options.key };
+  const schema = topic.codec.pulsar?.schema;
+  if (topic.tombstones === true && isEmptyProtobufValue(message, schema)) {
     throw publishRefusedError(topic.name, EMPTY_PROTOBUF_PROBLEM);
   }
+  if (isEmptyString(message, topic.codec, schema) && mayHaveTable(topic, audience)) {
+    throw markRefusedValue(publishRefusedError(topic.name, EMPTY_STRING_PROBLEM));
+  }
+}
+
+/** The table may be in another application, and only compacted topics need tombstones. */
+export function mayHaveTable(
+  { name, tombstones }: OutgoingMessage['topic'],
+  audience: EncodingContext | undefined,
+): boolean {
+  return tombstones === true || audience?.hasTable?.(name) === true;
 }
 
 function encode({ topic: { name, codec }, options }: OutgoingMessage, value: unknown): EncodedPayload {

@@ -7,7 +7,9 @@ import type { EncodedMessage } from '../../core/message/message.js';
 import { copyProperties, propertyProblems } from '../../core/message/properties.js';
 import {
   EMPTY_PROTOBUF_PROBLEM,
+  EMPTY_STRING_PROBLEM,
   isEmptyProtobufValue,
+  isEmptyString,
   withoutEncryptedBatches,
 } from '../../core/message/compacted-topics.js';
 import { fullTopicName } from '../../core/message/topic-name.js';
@@ -182,9 +184,7 @@ async function encodeRecord(
       throw new TypeError('this schema takes the key from the payload');
     }
     const message = { ...encoded, key: encoded.key ?? key, properties: copyProperties(options.properties) };
-    if (declaration?.tombstones === true && isEmptyProtobufValue(message, encoder.schema)) {
-      throw new TypeError(EMPTY_PROTOBUF_PROBLEM);
-    }
+    if (declaration?.tombstones === true) assertKeepsKey(message, declaration, encoder);
     // With producer options, compression or chunking may make the message fit.
     if (declaration?.producer === undefined && estimateMessageBytes(message) > transport.maxMessageBytes) {
       throw new RangeError(`the message exceeds the broker's limit of ${transport.maxMessageBytes} bytes`);
@@ -193,6 +193,11 @@ async function encodeRecord(
   } catch (error) {
     throw new InputError(line, toError(error).message);
   }
+}
+
+function assertKeepsKey(message: EncodedMessage, { codec }: Topic<never>, { schema }: JsonEncoder): void {
+  if (isEmptyProtobufValue(message, schema)) throw new TypeError(EMPTY_PROTOBUF_PROBLEM);
+  if (isEmptyString(message, codec, schema)) throw new TypeError(EMPTY_STRING_PROBLEM);
 }
 
 function extractKeyAtPath(text: string, path: string): string {

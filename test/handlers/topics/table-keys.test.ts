@@ -5,11 +5,13 @@ import { create } from '@bufbuild/protobuf';
 import { BoolValueSchema } from '@bufbuild/protobuf/wkt';
 import {
   Runtime,
+  bytesCodec,
   defineHandler,
   minutes,
   seconds,
   success,
   table,
+  textCodec,
   topic,
   type Plugin,
   type RuntimeOptions,
@@ -100,6 +102,78 @@ describe('a Protobuf value that encodes to nothing', () => {
     await kit.settled();
 
     expect([[...flags], warningsOf(kit, 'no bytes')]).toEqual([[['search', true]], []]);
+  });
+});
+
+describe('an empty string', () => {
+  const REFUSED = { code: 'PUBLISH_REFUSED', message: expect.stringContaining('would delete its key') as string };
+
+  it.each([
+    { name: 'textCodec', changes: topic('notes', { codec: textCodec }) },
+    { name: 'stringCodec', changes: topic('notes', { codec: stringCodec }) },
+  ])('is rejected with $name if a table of the application reads the topic', async ({ changes }) => {
+    const notes = table(changes);
+    const kit = await start({ handlers: [], tables: [notes] });
+    const publisher = kit.runtime.publisher(changes);
+    await publisher.publish('sold out', { key: 'tea' });
+
+    await expect(publisher.publish('', { key: 'tea' })).rejects.toMatchObject(REFUSED);
+    await kit.settled();
+
+    expect(notes.get('tea')).toBe('sold out');
+  });
+
+  it('is rejected on a topic with tombstones, whose table may be in another application', async () => {
+    const kit = await start({ handlers: [] });
+    const publisher = kit.runtime.publisher(topic('notes', { codec: textCodec, tombstones: true }));
+
+    await expect(publisher.publish('', { key: 'tea' })).rejects.toMatchObject(REFUSED);
+  });
+
+  it('is rejected by publishJson on a topic with tombstones', async () => {
+    const declaration = topic('notes', { codec: textCodec, tombstones: true });
+    const transport = embedded();
+    onTestFinished(() => transport.close());
+    const input = Readable.from([Buffer.from('"sold out"\n""\n')]);
+
+    const { count, failure } = await publishJson({ transport, topic: 'notes', declaration, key: 'tea', input });
+
+    expect([count, failure?.error.message]).toEqual([1, REFUSED.message]);
+  });
+
+  it.each([
+    { name: 'with a key on an ordinary topic', source: topic('notes', { codec: textCodec }), key: 'tea' },
+    { name: 'without a key', source: topic('notes', { codec: textCodec, tombstones: true }), key: undefined },
+  ])('reaches its handler $name', async ({ source, key }) => {
+    const payloads: unknown[] = [];
+    const handler = defineHandler({
+      name: 'index',
+      source,
+      subscription: 'index',
+      handle: ({ payload }) => {
+        payloads.push(payload);
+        return success();
+      },
+    });
+    const kit = await start({ handlers: [handler], tables: [table(topic('prices', { codec: textCodec }))] });
+
+    await kit.runtime.publisher(source).publish('', { key });
+    await kit.settled();
+
+    expect(payloads).toEqual(['']);
+  });
+
+  it('can be replaced by null or by empty bytes where it was meant to delete its key', async () => {
+    const changes = topic('notes', { codec: textCodec, tombstones: true });
+    const notes = table(changes);
+    const kit = await start({ handlers: [], tables: [notes] });
+    for (const key of ['tea', 'rice', 'salt']) await kit.publish(changes, 'sold out', { key });
+
+    await kit.runtime.publisher(changes).publish(null, { key: 'tea' });
+    await kit.runtime.publisher(topic('notes', { codec: bytesCodec })).publish(new Uint8Array(), { key: 'rice' });
+    await kit.settled();
+
+    expect([...notes]).toEqual([['salt', 'sold out']]);
   });
 });
 

@@ -1,5 +1,5 @@
 // A timeout does not undo an order that only waits for the correction of a mistake.
-import { hours, minutes, poison } from 'pulsework';
+import { hours, minutes, poison, success, textCodec, topic } from 'pulsework';
 import { defineWorkflow, type ExtendedFlow, type ScopeOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -9,6 +9,7 @@ import { Shop, startOrder, workflow } from '../sagas/saga-kit.js';
 type Ending = (flow: ExtendedFlow, isFixed: boolean) => unknown;
 
 const BOUNDS = { timeoutMs: minutes(10), graceMs: minutes(1) };
+const notes = topic('notes', { codec: textCodec, tombstones: true });
 
 class Parcel {
   readonly grams = 500;
@@ -42,6 +43,15 @@ function orderWith(ending: Ending, shop: Shop, isFixed: boolean) {
 it.each<[string, Ending]>([
   ['a failure that nothing awaits', mailing],
   ['NaN in a message', rating],
+  [
+    'NaN in the message of a step',
+    (flow, isFixed) => flow.step('rate', () => success(topic('ratings').message({ stars: isFixed ? null : NaN }))),
+  ],
+  ['an empty string for a table', (flow, isFixed) => flow.publish(notes, isFixed ? null : '', { key: 'tea' })],
+  [
+    'an empty string for a table in the message of a step',
+    (flow, isFixed) => flow.step('clear', () => success(notes.message(isFixed ? null : '', { key: 'tea' }))),
+  ],
   ['epoch seconds as a date', (flow, isFixed) => flow.sleep('pack', new Date(isFixed ? 1.7e12 : 1.7e9))],
   ['a patch that is not listed', (flow) => flow.patched('survey')],
   [
