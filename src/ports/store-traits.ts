@@ -25,17 +25,28 @@ const NO_TRAITS: StoreTraits = {
   pollTimers: undefined,
 };
 
-/**
- * Keyed by identity, so that a wrapper around a store inherits nothing. A wrapper may need the values of the records that
- * pass through it, change their keys, or serve one call at a time.
- */
-const traitsByStore: WeakMap<object, StoreTraits> = new WeakMap();
-
-export function builtInTraitsOf(store: object): StoreTraits {
-  return traitsByStore.get(store) ?? NO_TRAITS;
+/** A built-in store. The engine and the outbox relay read the member once. */
+export interface StoreWithTraits {
+  readonly builtInTraits: BuiltInTraits;
 }
 
-/** Call it before anything uses the store, because the engine and the outbox relay read the traits once. */
-export function addBuiltInTraits(store: object, traits: Partial<StoreTraits>): void {
-  traitsByStore.set(store, { ...builtInTraitsOf(store), ...traits });
+/**
+ * The traits of one store. A wrapper may copy or forward the member, but does not get the traits with it. It may need the
+ * values of the records that pass through it, change their keys, or serve one call at a time.
+ */
+export class BuiltInTraits {
+  readonly #owner: object;
+  readonly #traits: StoreTraits;
+
+  constructor(owner: object, traits: Partial<StoreTraits>) {
+    this.#owner = owner;
+    this.#traits = { ...NO_TRAITS, ...traits };
+  }
+
+  static of(store: object): StoreTraits {
+    const member: unknown = Reflect.get(store, 'builtInTraits');
+    // Unlike `instanceof`, this check also rejects a proxy of the member.
+    const isBuiltIn = typeof member === 'object' && member !== null && #owner in member;
+    return isBuiltIn && member.#owner === store ? member.#traits : NO_TRAITS;
+  }
 }

@@ -12,7 +12,7 @@ import {
 import { FakeClock } from 'pulsework/testing';
 import { test as base, describe, expect, onTestFinished, type TestContext } from 'vitest';
 import { databaseOf } from '../../src/ports/store-database.js';
-import { builtInTraitsOf } from '../../src/ports/store-traits.js';
+import { BuiltInTraits } from '../../src/ports/store-traits.js';
 import { createWorkflowWrite } from '../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { pgbouncerMissing, startPgBouncer } from '../support/servers/postgres/pgbouncer.js';
 import { PostgresServer, postgresMissing } from '../support/servers/postgres/postgres-server.js';
@@ -337,10 +337,10 @@ test("wake-ups use one connection while another application's commit blocks NOTI
 }) => {
   const { schema } = postgres;
   const worker = await openWorkflowStore({ pool: postgres.newPool(), schema });
-  onTestFinished(builtInTraitsOf(worker).wakeUps!.receive([KEY.name], () => undefined));
+  onTestFinished(BuiltInTraits.of(worker).wakeUps!.receive([KEY.name], () => undefined));
   const pool = postgres.newPool();
   const clock = new FakeClock();
-  const channel = builtInTraitsOf(await openWorkflowStore({ pool, schema, clock })).wakeUps!;
+  const channel = BuiltInTraits.of(await openWorkflowStore({ pool, schema, clock })).wakeUps!;
   const wake = async (id: string): Promise<string> => {
     let route = 'NOTIFY';
     await channel.send({ ...KEY, id }, 0, async () => void (route = 'broker'));
@@ -370,11 +370,11 @@ test("a start and an end are confirmed while another application's commit blocks
   const worker = await openWorkflowStore({ pool: postgres.newPool(), schema });
   const woken: string[] = [];
   const ends: boolean[] = [];
-  onTestFinished(builtInTraitsOf(worker).wakeUps!.receive([KEY.name], ({ id }) => woken.push(id)));
+  onTestFinished(BuiltInTraits.of(worker).wakeUps!.receive([KEY.name], ({ id }) => woken.push(id)));
   onTestFinished(worker.changes.watch(KEY, 0, (news) => news.writeVersion ?? ends.push(news.ended)));
   const clock = new FakeClock();
   const store = await openWorkflowStore({ pool: postgres.newPool(), schema, clock });
-  const channel = builtInTraitsOf(store).wakeUps!;
+  const channel = BuiltInTraits.of(store).wakeUps!;
   const wake = (id: string) => channel.send({ ...KEY, id }, 0, () => Promise.resolve());
   await expect.poll(() => clock.advanceBy(500).then(() => wake('first').then(() => woken))).toContain('first');
   const sharedLocks = `SELECT FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ShareLock' AND objsubid = 1`;

@@ -8,7 +8,7 @@ import { outboxRecordBytes } from '../../core/formats/outbox-size.js';
 import type { Clock } from '../../ports/clock.js';
 import type { Logger } from '../../ports/logger.js';
 import type { OutboxLead, OutboxStore, OutboxSummary } from '../../ports/outbox-store.js';
-import { builtInTraitsOf } from '../../ports/store-traits.js';
+import { BuiltInTraits } from '../../ports/store-traits.js';
 import type { OutboxHealth } from '../../ports/runtime-view.js';
 import { OperationStallTracker } from '../../ports/operation-stall-tracker.js';
 import { setOutboxTraceSource } from '../effects/outbox-tracing.js';
@@ -68,7 +68,7 @@ export class OutboxRelay {
 
   constructor(deps: OutboxRelayDependencies) {
     this.#deps = { ...deps, store: deps.connectStore?.(deps.store) ?? deps.store };
-    const { pollTimers } = builtInTraitsOf(this.#deps.store);
+    const { pollTimers } = BuiltInTraits.of(this.#deps.store);
     this.#sleepLimit = new Alarm(pollTimers ?? deps.clock, () => this.#endSleep?.());
     this.#storeStall = new OperationStallTracker(deps.calls.stalls, { kind: 'storage' });
     this.#brokerStall = new OperationStallTracker(deps.calls.stalls, { kind: 'connection' });

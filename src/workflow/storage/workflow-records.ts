@@ -3,7 +3,7 @@
 import { PulseworkError, type ErrorCode } from '../../core/base/errors.js';
 import type { WorkflowCodec } from '../../core/formats/workflow-codec.js';
 import type { Clock } from '../../ports/clock.js';
-import { builtInTraitsOf, type StoreTraits } from '../../ports/store-traits.js';
+import { BuiltInTraits, type StoreTraits } from '../../ports/store-traits.js';
 import type { WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import { BufferedSignals } from './events/buffered-signals.js';
 import { CallbackKeys } from './internal/callback-keys.js';
@@ -56,7 +56,7 @@ export class WorkflowRecords {
         ? plain
         : new SnapshotCache(plain, maxJournalBytes / 4, maxInboxBytesFor(maxJournalBytes));
     const store = withPayloadCodec(plain, codec, plainDataWarning, maxJournalBytes, snapshots);
-    const connection = { store, plain, snapshots, traits: builtInTraitsOf(plain), now: () => clock.now() };
+    const connection = { store, plain, snapshots, traits: BuiltInTraits.of(plain), now: () => clock.now() };
     return new WorkflowRecords(plain, new StoreCalls(connection, policy));
   }
 

@@ -2,10 +2,10 @@
 import { minutes } from 'pulsework';
 import { memoryWorkflowStore } from 'pulsework/workflow';
 import { expect, it, onTestFinished } from 'vitest';
-import { addBuiltInTraits } from '../../../src/ports/store-traits.js';
 import type { WorkflowKey } from '../../../src/ports/workflow/workflow-store.js';
 import { readTopic } from '../../../src/testing/runtime/read-topic.js';
 import { NO_SCANS, define } from '../../support/workflow/fleet-tools.js';
+import { addBuiltInTraits } from '../../support/workflow/store-traits.js';
 import { VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 
 const key = (id: string) => ({ name: 'job', id });

@@ -4,7 +4,7 @@ import { postgresWorkflowStore } from 'pulsework/postgres';
 import { FakeClock } from 'pulsework/testing';
 import type { WorkflowStore } from 'pulsework/workflow';
 import { expect, onTestFinished } from 'vitest';
-import { builtInTraitsOf } from '../../../src/ports/store-traits.js';
+import { BuiltInTraits } from '../../../src/ports/store-traits.js';
 import { createWorkflowWrite } from '../../../src/testing/conformance/workflow-store/workflow-store-case.js';
 import { LAST_RELEASE } from '../../compat/stored-data.js';
 import { skipWithoutCommit } from '../../support/git-history.js';
@@ -42,12 +42,12 @@ async function listenForEnds(postgres: PostgresPlace, createStore = postgresWork
 async function connect(postgres: PostgresPlace, options: pg.PoolConfig = {}) {
   const worker = await open(postgresWorkflowStore({ pool: postgres.newPool(), schema: postgres.schema }));
   const woken: string[] = [];
-  onTestFinished(builtInTraitsOf(worker).wakeUps!.receive(['job'], ({ id }) => woken.push(id)));
+  onTestFinished(BuiltInTraits.of(worker).wakeUps!.receive(['job'], ({ id }) => woken.push(id)));
   const pool = postgres.newPool({ max: 1, idleTimeoutMillis: 0, ...options });
   const takeCount = countRoundTrips(pool);
   const clock = new FakeClock();
   const store = await open(postgresWorkflowStore({ pool, schema: postgres.schema, clock }));
-  const channel = builtInTraitsOf(store).wakeUps!;
+  const channel = BuiltInTraits.of(store).wakeUps!;
   const wake = (id: string) => channel.send(keyOf(id), 0, () => Promise.resolve());
   await eventually(async () => (await wake('probe'), woken.length > 0 || clock.advanceBy(500))).toBe(true);
   /** The connection takes its statements in turn, so the count includes those that `act` has left behind. */

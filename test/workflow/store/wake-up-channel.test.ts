@@ -1,9 +1,9 @@
 // How a client wakes a worker through a store with a wake-up channel. `wake-ups.postgres.test.ts` has the real channel.
 import { WorkflowClient } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
-import { addBuiltInTraits } from '../../../src/ports/store-traits.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { oneWorker } from '../../support/workflow/one-worker.js';
+import { addBuiltInTraits } from '../../support/workflow/store-traits.js';
 
 const job = define('job', (flow) => (flow.query('size', () => 3), flow.signal('go')));
 

@@ -9,7 +9,7 @@ import { WorkflowClient, Workflows, defineWorkflow, workflowContract } from 'pul
 import { expect, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { databaseOf } from '../../../src/ports/store-database.js';
-import { builtInTraitsOf } from '../../../src/ports/store-traits.js';
+import { BuiltInTraits } from '../../../src/ports/store-traits.js';
 import { systemClock } from '../../../src/system/system-clock.js';
 import { pgbouncerMissing, startPgBouncer } from '../../support/servers/postgres/pgbouncer.js';
 import type { PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
@@ -82,7 +82,7 @@ function createFleet(postgres: PostgresPlace) {
       const { runtime, store, pool, clock } = await startProcess(options);
       const job = release.workflowContract({ ...JOB, version });
       const client = await release.WorkflowClient.connect({ runtime, store, contracts: [job] });
-      await builtInTraitsOf(store).wakeUps?.send({ name: 'job', id: 'none' }, 0, () => Promise.resolve());
+      await BuiltInTraits.of(store).wakeUps?.send({ name: 'job', id: 'none' }, 0, () => Promise.resolve());
       await untilIdle(pool);
       /** @returns the workers that began the workflows */
       const run = async (count = 1) => {
@@ -192,7 +192,7 @@ test('a wake-up whose worker dies before it takes the workflow is repeated throu
   await fleet.worker('survivor', await withoutRoom(postgres));
   const dying = postgresWorkflowStore({ pool: postgres.newPool({ max: 1 }), schema: postgres.schema });
   await dying.open();
-  const stop = builtInTraitsOf(dying).wakeUps!.receive(['job'], () => stop());
+  const stop = BuiltInTraits.of(dying).wakeUps!.receive(['job'], () => stop());
   await eventually(fleet.listeners).toBe(1);
   const client = await fleet.client();
   const running = client.run();

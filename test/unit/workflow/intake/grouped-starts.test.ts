@@ -12,7 +12,6 @@ import { z } from 'zod';
 import { estimateMessageBytes } from '../../../../src/core/message/message-bytes.js';
 import { fromRecordedMessage } from '../../../../src/core/formats/recorded-outcome.js';
 import { MAX_SHARED_START_BYTES } from '../../../../src/ports/workflow/shared-starts.js';
-import { addBuiltInTraits } from '../../../../src/ports/store-traits.js';
 import type { StartEvent } from '../../../../src/workflow/events/event-message.js';
 import { canJoinGroup, storeStartGroup, type ChildStart } from '../../../../src/workflow/intake/grouped-starts.js';
 import type { IntakeDependencies } from '../../../../src/workflow/intake/intake-dependencies.js';
@@ -21,6 +20,7 @@ import { ReleasePresence } from '../../../../src/workflow/rollouts/release-prese
 import { World } from '../../../support/fixtures/runtime-world.js';
 import { define } from '../../../support/workflow/fleet-tools.js';
 import { memoryRecords, storeIsDown } from '../../../support/workflow/memory-records.js';
+import { addBuiltInTraits } from '../../../support/workflow/store-traits.js';
 import { storeWith } from '../../../support/workflow/store-with.js';
 import { testCodec } from '../../../support/workflow/test-codec.js';
 import { intakeParts, runnableWorkflow } from '../../../support/workflow/worker-parts.js';
