@@ -60,7 +60,7 @@ export class Cancellation {
 
   /** Call for each open command that the request could not reject. */
   deferUntilSettled(command: Command): void {
-    command.owesCancellation = this.#format.has('cancelsEveryBranch');
+    if (this.#format.has('cancelsEveryBranch')) command.oweCancellation();
   }
 
   /** Call in the turn that delivers the command's result. */

@@ -81,7 +81,6 @@ export class CommandIssuer {
     if (!this.#code.isRunning || !isAccepted || scope?.acceptsCommands === false) return;
     // A wait that a cancellation refused is not part of the run.
     if (this.#host.commands[wait.at] !== wait) return this.#cancellation.onRefusedWaitAwaited(wait);
-    wait.hasLostRace = false;
     wait.scope = scope;
     this.#commandList.reopen(wait);
     this.#format.require('reopenedRaceLoser');

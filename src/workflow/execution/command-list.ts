@@ -83,15 +83,12 @@ export class CommandList {
 
   reopen(wait: Command): void {
     this.#mayBeOpen = [...this.open, wait].toSorted((one, other) => one.at - other.at);
-    wait.state = 'open';
+    wait.reopen();
     this.#reopened.add(wait);
   }
 
   withdrawReopenedWaits(): void {
-    for (const wait of this.open.filter((command) => this.#reopened.has(command))) {
-      wait.state = 'withdrawn';
-      wait.hasLostRace = true;
-    }
+    for (const wait of this.open.filter((command) => this.#reopened.has(command))) wait.loseRace();
   }
 
   /** Returns a command that is not part of the run. */

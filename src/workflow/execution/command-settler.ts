@@ -6,7 +6,7 @@ import { fromStoredValue } from '../define/plain-value.js';
 import { isCancellation, isTimeout, workflowCancelledError } from '../define/workflow-errors.js';
 import type { Cancellation } from './cancellation.js';
 import type { CancellationScope } from './cancellation-scope.js';
-import type { Command } from './command.js';
+import type { Command, OvertakingCause } from './command.js';
 import type { StepSpec, WorkflowCommandSpec } from './command-specs.js';
 import { isChild, type ChildCommand } from './commands/child.js';
 import { isStep, type StepCommand } from './commands/step.js';
@@ -64,7 +64,7 @@ export class CommandSettler {
       this.compensations.add(command, undefined);
       return command.reject(error);
     }
-    command.state = 'settled';
+    command.settleBeforeRejection();
     const step = toCompensationStepSpec(compensate, this.#valueOf(command, late));
     const isStopped = command.stopReason !== undefined || isCancellation(error);
     if (!isStopped) return this.#undoLateResult(command, step, error);
@@ -76,7 +76,7 @@ export class CommandSettler {
   #undoLateResult(command: Command, step: StepSpec, error: Error): void {
     const compensation = this.#host.issue(command.name, { command: 'compensate', step, undoes: command.at });
     compensation.scope = command.scope;
-    compensation.owesCancellation = command.owesCancellation && !isCancellation(error);
+    if (command.owesCancellation && !isCancellation(error)) compensation.oweCancellation();
     void compensation.promise.then(() => command.reject(error));
   }
 
@@ -138,7 +138,7 @@ export class CommandSettler {
   stopInScope(command: Command, reason: Error): void {
     if (command.stopReason !== undefined) return;
     this.#noteStop(command, command.scope?.reason === undefined ? 'failure' : causeOfStop(reason));
-    command.stopReason = reason;
+    command.onScopeStopped(reason);
     this.#abortStep(command);
     this.#cancelChild(command, extentOfStop(command.scope, reason));
     // A retry or fork waits for each result that the earlier run waited for, so that it issues the same commands.
@@ -151,9 +151,9 @@ export class CommandSettler {
   drop(command: Command, reason: Error): void {
     if (command.stopReason === undefined) this.#noteStop(command, causeOfStop(reason));
     if (isChild(command)) this.compensations.addChildWithoutReport(command);
-    command.stopReason ??= reason;
+    const firstReason = command.onScopeStopped(reason);
     this.#abortStep(command);
-    this.fail(command, command.stopReason);
+    this.fail(command, firstReason);
   }
 
   /** Stops waiting for the commands that the end of the run does not need. */
@@ -170,7 +170,7 @@ export class CommandSettler {
       if (action === 'await') continue;
       this.#cancelChild(command, 'workflow');
       if (action === 'cancel') continue;
-      command.state = 'withdrawn';
+      command.withdraw();
       this.#abortStep(command);
       if (isStep(command) && command.late !== undefined) {
         this.compensations.add(command, this.#valueOf(command, command.late));
@@ -214,10 +214,9 @@ export class CommandSettler {
   }
 
   /** @param cause `failure` is that of another branch */
-  #noteStop(command: Command, cause: 'cancellation' | 'timeout' | 'failure'): void {
+  #noteStop(command: Command, cause: OvertakingCause | 'failure'): void {
     if (command.isCleanup) return;
-    command.isOvertaken ||= cause !== 'failure';
-    command.isStoppedByTimeout ||= cause === 'timeout';
+    if (cause !== 'failure') command.onOvertaken(cause);
     if (isStep(command) && command.kind === 'step') this.compensations.unknownEffects.onStopped(command);
   }
 
@@ -238,6 +237,6 @@ export class CommandSettler {
   }
 }
 
-function causeOfStop(reason: Error): 'cancellation' | 'timeout' {
+function causeOfStop(reason: Error): OvertakingCause {
   return isTimeout(reason) ? 'timeout' : 'cancellation';
 }

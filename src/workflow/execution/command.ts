@@ -40,6 +40,9 @@ export interface CommandContext extends Pick<JournalFormat, 'has'> {
   idempotencyKeyOf(at: number): string;
 }
 
+/** A stop that is not the failure of another branch. */
+export type OvertakingCause = 'cancellation' | 'timeout';
+
 function ignore(): void {
   // The journal records the failure.
 }
@@ -50,7 +53,10 @@ export abstract class Command {
   readonly name: string;
   readonly context: CommandContext;
   readonly promise: Promise<unknown>;
-  /** `withdrawn` means that the workflow no longer waits for the command. */
+  /**
+   * `withdrawn` means that the workflow no longer waits for the command. Change it only through the methods below. It has
+   * no getter, because each turn reads it many times for every open command.
+   */
   state: 'open' | 'settled' | 'withdrawn' = 'open';
   /** The journal's entry, once the command is recorded. */
   recorded: CommandEntry | undefined;
@@ -64,19 +70,11 @@ export abstract class Command {
   scope: CancellationScope | undefined;
   /** A signal or update handler issued the command. */
   isOfHandler = false;
-  /** Its scope has stopped the command, which rejects with this error whatever its result is. */
-  stopReason: Error | undefined;
-  /** The promise has rejected, but the command stays open until its result is recorded. */
-  isAbandoned = false;
-  /** `flow.race` has withdrawn the wait, which opens again if the code awaits it again. */
-  hasLostRace = false;
-  /** The command outlived a cancellation, which the code that awaits it must still receive. */
-  owesCancellation = false;
-  /** No option has asked for it, but the command outlives its stop, because a rollback needs to know its end. */
-  isAwaitedBySaga = false;
-  /** A cancellation or a timeout has stopped the command, and not the failure of another branch. */
-  isOvertaken = false;
-  isStoppedByTimeout = false;
+  #stopReason: Error | undefined;
+  #overtakenBy: OvertakingCause | undefined;
+  #isAbandoned = false;
+  #hasLostRace = false;
+  #owesCancellation = false;
   #resolve!: (value: unknown) => void;
   #reject!: (error: Error) => void;
 
@@ -89,6 +87,40 @@ export abstract class Command {
       this.#reject = reject;
     });
     this.promise.catch(ignore);
+  }
+
+  /** Its scope has stopped the command, which rejects with this error whatever its result is. */
+  get stopReason(): Error | undefined {
+    return this.#stopReason;
+  }
+
+  /** A cancellation or a timeout has stopped the command, and not the failure of another branch. */
+  get isOvertaken(): boolean {
+    return this.#overtakenBy !== undefined;
+  }
+
+  get isStoppedByTimeout(): boolean {
+    return this.#overtakenBy === 'timeout';
+  }
+
+  /** The promise has rejected, but the command stays open until its result is recorded. */
+  get isAbandoned(): boolean {
+    return this.#isAbandoned;
+  }
+
+  /** `flow.race` has withdrawn the wait, which opens again if the code awaits it again. */
+  get hasLostRace(): boolean {
+    return this.#hasLostRace;
+  }
+
+  /** The command outlived a cancellation, which the code that awaits it must still receive. */
+  get owesCancellation(): boolean {
+    return this.#owesCancellation;
+  }
+
+  /** No option has asked for it, but the step or child outlives its stop, because a rollback needs to know its end. */
+  get isAwaitedBySaga(): boolean {
+    return false;
   }
 
   /** Whether the command is withdrawn at the end of a grace period, although a cancellation would await it. */
@@ -156,6 +188,49 @@ export abstract class Command {
     return false;
   }
 
+  /** The first reason stays. @returns that reason */
+  onScopeStopped(reason: Error): Error {
+    return (this.#stopReason ??= reason);
+  }
+
+  /** The scope has taken back its timeout. */
+  forgetStopReason(): void {
+    this.#stopReason = undefined;
+  }
+
+  /** A timeout counts, whether it comes before or after a cancellation. */
+  onOvertaken(cause: OvertakingCause): void {
+    if (this.#overtakenBy !== 'timeout') this.#overtakenBy = cause;
+  }
+
+  oweCancellation(): void {
+    this.#owesCancellation = true;
+  }
+
+  /** The run has passed its point of no return, so the cancellation came too late. */
+  forgetCancellation(): void {
+    this.#owesCancellation = false;
+  }
+
+  withdraw(): void {
+    this.state = 'withdrawn';
+  }
+
+  loseRace(): void {
+    this.state = 'withdrawn';
+    this.#hasLostRace = true;
+  }
+
+  reopen(): void {
+    this.state = 'open';
+    this.#hasLostRace = false;
+  }
+
+  /** Closes the command, but leaves its promise pending until `reject` is called. */
+  settleBeforeRejection(): void {
+    this.state = 'settled';
+  }
+
   resolve(value: unknown): void {
     this.state = 'settled';
     if (this.stopReason === undefined) this.#resolve(value);
@@ -163,7 +238,7 @@ export abstract class Command {
   }
 
   abandon(error: Error): void {
-    this.isAbandoned = true;
+    this.#isAbandoned = true;
     this.#reject(error);
   }
 

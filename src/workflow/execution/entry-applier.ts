@@ -239,9 +239,8 @@ export class EntryApplier {
     if (isStep(command)) command.onFailed(entry.late);
     this.#noteLeftWork(command, entry);
     // An operator who gives up on a rerun does not turn the cancellation into a failure.
-    if (entry.isFailedByHand === true && command.owesCancellation) {
-      command.isAwaitedBySaga ||= command.context.sagaRule.adopt();
-    }
+    const isRerunGivenUp = entry.isFailedByHand === true && isStep(command) && command.owesCancellation;
+    if (isRerunGivenUp && command.context.sagaRule.adopt()) command.awaitForSaga();
     const isOwnCancellation =
       command.endsAsCancelled || (entry.error.code === 'WORKFLOW_CANCELLED' && !entry.isForeign && !command.isWait);
     const error = command.stopReason ?? (isOwnCancellation ? workflowCancelledError() : command.toFailure(entry.error));
@@ -284,17 +283,17 @@ export class EntryApplier {
     entry: Extract<JournalEntry, { kind: 'attempt-failed' }>,
   ): Promise<void> | undefined {
     command.onAttemptFailed(entry);
-    const goesOn = command.step.rerunsOnCancel === true || command.expectRerun();
-    const isCancelled = command.endsAsCancelled || (command.isCancelled && this.#format.has('cancellationPersists'));
-    const { stopReason } = command;
-    if (!goesOn && (stopReason !== undefined || isCancelled)) {
-      if (command.expectLateReply()) return undefined;
-      return this.#code.runWithCancellation(() =>
-        this.#host.settler.fail(command, stopReason ?? workflowCancelledError()),
-      );
+    switch (command.applyEarlierStop()) {
+      case 'end':
+        return this.#code.runWithCancellation(() =>
+          this.#host.settler.fail(command, command.stopReason ?? workflowCancelledError()),
+        );
+      case 'await-reply':
+        return undefined;
+      case 'retry':
+        // The end of the turn withdraws the step of a run that is ending.
+        return this.#lifecycle.acceptsCommands ? undefined : this.#code.runUntilWaiting();
     }
-    // The end of the turn withdraws the step.
-    return this.#lifecycle.acceptsCommands ? undefined : this.#code.runUntilWaiting();
   }
 
   #completeCommand(command: Command, entry: Extract<JournalEntry, { kind: 'completed' }>): Promise<void> | undefined {
@@ -309,7 +308,7 @@ export class EntryApplier {
 
   #onQuestionAnswered(answered: StepCommand): void {
     const next = this.#host.open.filter(isStep).find((each) => each !== answered && each.question !== undefined);
-    if (next !== undefined) next.isNextQuestion = true;
+    next?.onOtherQuestionAnswered();
   }
 
   #deliverResult(

@@ -109,7 +109,7 @@ function outageEntry(
   retryAfterMs: number | undefined,
   environment: TimeAndRandom,
 ): Extract<JournalEntry, { kind: 'attempt-failed' }> {
-  const waitMs = outageProbeDelayMs(retryAfterMs ?? MIN_OUTAGE_PROBE_DELAY_MS, command.uncountedFailures);
+  const waitMs = outageProbeDelayMs(retryAfterMs ?? MIN_OUTAGE_PROBE_DELAY_MS, command.failures.uncounted);
   return buildUncountedRetryEntry(command, error, environment, environment.nowMs + waitMs);
 }
 
@@ -138,7 +138,7 @@ function timeoutFailureEntry(
   hasResult: boolean,
 ): JournalEntry {
   // Like a crash, a stall uses no attempt. The second in a row does, because the step may be the cause.
-  if (wasStalled === true && !command.followsUncountedTimeout) {
+  if (wasStalled === true && command.failures.lastKind !== 'uncounted-timeout') {
     return buildUncountedRetryEntry(command, error, environment, environment.nowMs);
   }
   if (hasResult && isLastAttempt(command)) return exhaustedStepEntry(command, error, environment.nowMs, true);
@@ -146,7 +146,7 @@ function timeoutFailureEntry(
 }
 
 function isLastAttempt({ failures, step }: StepCommand): boolean {
-  return failures + 1 >= step.policy.maxDeliveries;
+  return failures.counted + 1 >= step.policy.maxDeliveries;
 }
 
 /**
@@ -257,7 +257,7 @@ export function attemptFailedEntry(
   delayMs: number | undefined,
   backoff = command.step.policy.backoff,
 ): JournalEntry {
-  const failures = command.failures + 1;
+  const failures = command.failures.counted + 1;
   const { policy } = command.step;
   if (isLastAttempt(command)) return exhaustedStepEntry(command, error, nowMs);
   // The reply to a remote step may carry a timestamp as its delay.

@@ -30,7 +30,8 @@ function earlyMs(command: StepCommand, failures: number): number {
 
 /** A step with its own `maxDeliveries` may not be safe to repeat, so no rule applies to it. */
 export function findOutageRule(command: StepCommand, error: unknown, nowMs: number): OutageRule | undefined {
-  const { context, step, failingSinceMs = nowMs } = command;
+  const { context, step, failures } = command;
+  const failingSinceMs = failures.sinceMs ?? nowMs;
   if (step.hasOwnLimit === true || nowMs - failingSinceMs >= MAX_OUTAGE_MS) return undefined;
   return context.workflow.options.outage?.find(({ errors = [] }) => errors.some((each) => hasErrorClass(error, each)));
 }

@@ -40,9 +40,14 @@ export class SettlingRule {
     this.#firstTurn = marker?.[field] ?? lastFinishedTurn(journal, mayLackTurns) + 1;
   }
 
+  /** Whether the present rule applies in this turn. Unlike `adopt`, this records nothing. */
+  get applies(): boolean {
+    return this.#host.turn >= this.#firstTurn && this.#host.has('recordsDecisions');
+  }
+
   /** Call only where the two rules differ. @returns whether the present one applies */
   adopt(): boolean {
-    if (this.#host.turn < this.#firstTurn || !this.#host.has('recordsDecisions')) return false;
+    if (!this.applies) return false;
     if (this.#state === 'unused') this.#state = 'adopted';
     return true;
   }

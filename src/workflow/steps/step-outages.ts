@@ -46,7 +46,7 @@ export class StepOutages {
     if (awaited === undefined || outage === undefined) return undefined;
     this.#noteStep(outage, workflow, command);
     const nowMs = this.#clock.now();
-    const { failingSinceMs = nowMs } = command;
+    const failingSinceMs = command.failures.sinceMs ?? nowMs;
     const ownProbeMs = ownProbeMsOf(failingSinceMs, awaited.failedMs);
     const isSharedProbe = nowMs >= outage.nextProbeMs;
     if (isSharedProbe) this.#scheduleProbe(outage, command, awaited.dependency);

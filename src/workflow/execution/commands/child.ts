@@ -18,6 +18,7 @@ export class ChildCommand extends Command {
   isStartDeferred = false;
   /** When the child was told to cancel. */
   cancelledMs: number | undefined;
+  #isAwaitedBySaga = false;
   /** The latest start that was not sent with the command. */
   #resent: Extract<JournalEntry, { kind: 'attempt' }> | undefined;
 
@@ -38,6 +39,10 @@ export class ChildCommand extends Command {
 
   toFailure(error: JournalError): Error {
     return childFailedError(this.child.name, error);
+  }
+
+  override get isAwaitedBySaga(): boolean {
+    return this.#isAwaitedBySaga;
   }
 
   override get endsWithGracePeriod(): boolean {
@@ -90,6 +95,10 @@ export class ChildCommand extends Command {
 
   onAttemptStarted(entry: Extract<JournalEntry, { kind: 'attempt' }>): void {
     this.#resent = entry;
+  }
+
+  awaitForSaga(): void {
+    this.#isAwaitedBySaga = true;
   }
 }
 

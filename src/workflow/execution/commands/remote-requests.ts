@@ -7,6 +7,7 @@ import { redeliveryDelayMs } from '../../../core/outcome/redelivery-policy.js';
 import type { EntryOfKind } from '../../../core/formats/decoded-entry.js';
 import type { StepReceipt } from '../../../core/formats/workflow-journal.js';
 import type { StepSpec } from '../command-specs.js';
+import type { StepFailures } from './step-failures.js';
 
 /** The renewals of a step with more attempts do not expire. */
 const MAX_ATTEMPTS_WITH_EXPIRY = 100;
@@ -14,7 +15,7 @@ const MAX_ATTEMPTS_WITH_EXPIRY = 100;
 interface RequestingStep {
   readonly kind: 'step' | 'compensate';
   readonly step: StepSpec;
-  readonly failures: number;
+  readonly failures: StepFailures;
   readonly isCleanup: boolean;
   readonly compensatesLateReply: boolean;
 }
@@ -28,9 +29,14 @@ export class RemoteRequests {
   #failuresBeforeLatest = 0;
   /** When the last of the unanswered requests expires. */
   #expiresMs = 0;
+  #isAskingAgain = false;
 
   constructor(command: RequestingStep) {
     this.#command = command;
+  }
+
+  get isAskingAgain(): boolean {
+    return this.#isAskingAgain;
   }
 
   /** How long the request of an attempt is valid. Undefined if it never expires. */
@@ -58,7 +64,7 @@ export class RemoteRequests {
 
   onSent(entry: EntryOfKind<'attempt'>, followsUnanswered: boolean): void {
     this.#latest = entry;
-    this.#failuresBeforeLatest = this.#command.failures;
+    this.#failuresBeforeLatest = this.#command.failures.counted;
     this.#expiresMs = Math.max(entry.expiresMs ?? 0, followsUnanswered ? this.#expiresMs : 0);
     if (entry.isRenewal === true) this.#renewal = entry;
     else if (!followsUnanswered) this.#renewal = undefined;
@@ -69,11 +75,15 @@ export class RemoteRequests {
     else this.begunAttempts.add(attempt);
   }
 
+  onAskingAgain(): void {
+    this.#isAskingAgain = true;
+  }
+
   /** A renewal joins the end of the service's backlog, so the last attempt does not time out before it expires. */
   attemptDueMs(sentMs: number): number | undefined {
     const { step, failures } = this.#command;
     if (step.timeoutMs === undefined) return undefined;
-    const renewal = failures + 1 >= step.policy.maxDeliveries ? this.#renewal : undefined;
+    const renewal = failures.counted + 1 >= step.policy.maxDeliveries ? this.#renewal : undefined;
     return Math.max(sentMs + step.timeoutMs, renewal?.expiresMs ?? 0);
   }
 

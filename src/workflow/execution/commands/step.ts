@@ -1,4 +1,4 @@
-// A step or a compensation, local or remote, and the state of its attempts.
+// A step or a compensation, local or remote. Only its methods move it between the states of `step-states.ts`.
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { exponentialDelayMs } from '../../../core/base/exponential-delay.js';
 import { minutes, seconds } from '../../../core/base/options.js';
@@ -15,93 +15,47 @@ import type {
 import { stepFailedError } from '../../define/recorded-error.js';
 import { Command, type CommandContext } from '../command.js';
 import type { QuestionSpec, ResolvedCompensation, StepSpec, StepWork } from '../command-specs.js';
-import { onExhaustedOf, rerunsByDefault, withStepDefaults } from '../step-defaults.js';
+import { onExhaustedOf, withStepDefaults } from '../step-defaults.js';
 import { RemoteRequests } from './remote-requests.js';
+import { NO_FAILURES, withFailure, withNewAttempts, withoutLastTimeout, type StepFailures } from './step-failures.js';
+import type { StepAttempt, StopState } from './step-states.js';
+import {
+  decideAfterFailedAttempt,
+  decideStop,
+  type FailureDecision,
+  type Preparation,
+  type Stop,
+  type StopDecision,
+} from './step-stops.js';
 import { SeededRandomValues } from '../../values/seeded-values.js';
 
 /** Cap on the exponential backoff after interrupted attempts, which keeps a step from crashing all workers at once. */
 const MAX_CRASH_BACKOFF_MS = minutes(10);
 
-/** The failure of an attempt that matches one of the workflow's `outage` rules. */
-export interface AwaitedOutage {
-  readonly dependency: string;
-  readonly failedMs: number;
-  readonly error: JournalError;
-}
-
-/** `interruptions` counts the consecutive earlier attempts that have no recorded result. */
-export type StepAttempt =
-  | { readonly kind: 'ready' | 'completed' | 'failed' }
-  /** If this attempt is interrupted too, the next one starts at `nextMs`. */
-  | { readonly kind: 'running'; readonly interruptions: number; readonly nextMs: number }
-  | { readonly kind: 'sent'; readonly interruptions: number; readonly dueMs: number | undefined }
-  /**
-   * A remote attempt has timed out, and was the last or its step is stopped. A result that arrives before `dueMs` is
-   * compensated. `retryMs` is the end of the backoff, if an attempt is left.
-   */
-  | { readonly kind: 'overdue'; readonly dueMs: number; readonly retryMs: number | undefined }
-  /** `isUnanswered` means that a handler may still be running the failed attempt. */
-  | {
-      readonly kind: 'backing-off';
-      readonly nextMs: number;
-      readonly isUnanswered: boolean;
-      readonly outage?: AwaitedOutage | undefined;
-    }
-  /** The step, compensation or question needs manual intervention. */
-  | { readonly kind: 'stuck'; readonly error: JournalError };
-
 const READY: StepAttempt = { kind: 'ready' };
-const COMPLETED: StepAttempt = { kind: 'completed' };
+const COMPLETED: StepAttempt = { kind: 'completed', isDoneByHand: false };
+const DONE_BY_HAND: StepAttempt = { kind: 'completed', isDoneByHand: true };
 const NO_MESSAGES: readonly HeldMessage[] = [];
 const FIRST_RUN: StepAttempt = { kind: 'running', interruptions: 0, nextMs: -Infinity };
 
 export class StepCommand extends Command {
   readonly kind: 'step' | 'compensate';
   readonly step: StepSpec;
-  attempt: StepAttempt = READY;
-  /** When the latest attempt started. */
-  startedMs: number | undefined;
-  /** Failed attempts that count towards the retry limit. */
-  failures = 0;
-  /** The error of the latest such attempt. */
-  lastError: JournalError | undefined;
-  /** Consecutive failures that do not count towards the retry limit. */
-  uncountedFailures = 0;
-  followsUncountedTimeout = false;
-  /** When the first attempt since the start or the latest resume failed. */
-  failingSinceMs: number | undefined;
-  /** The workflow or scope was cancelled, so the step is not retried. */
-  isCancelled = false;
-  /** The same for a step with `compensate` or `onCancel: 'rerun'`, which goes on until it knows its result. */
-  isRerunning = false;
-  /** A stopped remote step has waited in vain for a handler that has begun, and goes on with its remaining attempts. */
-  isAskingAgain = false;
-  /** The stored result of the latest attempt that succeeded after its timeout. */
-  late: LateResult | undefined;
-  /** The same for an attempt that has stalled. It prevents no rerun, and changes no replay. */
-  doubtful: { readonly value?: unknown } | undefined;
-  /** The messages of the latest late or doubtful result, until they are published or a later attempt completes. */
-  heldMessages: readonly HeldMessage[] = NO_MESSAGES;
-  publishedMessageIds: Set<string> | undefined;
-  /** An outage has moved the timeout of the current attempt, which happens only once. */
-  isTimeoutExtended = false;
-  /** In a retry, the progress that the step had made when it failed. */
-  keptProgress: unknown;
-  /** In a retry or fork, the transactions of earlier runs that may have done the step's work. */
-  earlierEffects: EarlierEffects | undefined;
-  /** Set if an interrupted attempt before the current one may have committed: when its record may expire. */
-  interruptedRecordUntilMs: number | undefined;
-  /** The attempt that was under way when the step was stopped, if any. */
-  stoppedAttempt: number | undefined;
-  /** An operator has done the work, so no code does. */
-  isDoneByHand = false;
-  /** Another question has been answered since this one was recorded as stuck. */
-  isNextQuestion = false;
-  #isDeferred = false;
-  #recordedUntilMs: number | undefined;
   readonly #work: StepWork;
+  #attempt: StepAttempt = READY;
   #attempts = 0;
-  #lastFailureMs = 0;
+  #startedMs: number | undefined;
+  #failures: StepFailures = NO_FAILURES;
+  #stopState: StopState = 'unstopped';
+  #stoppedAttempt: number | undefined;
+  #late: LateResult | undefined;
+  #doubtful: { readonly value?: unknown } | undefined;
+  #heldMessages: readonly HeldMessage[] = NO_MESSAGES;
+  #publishedMessageIds: Set<string> | undefined;
+  #keptProgress: unknown;
+  #earlierEffects: EarlierEffects | undefined;
+  #recordedUntilMs: number | undefined;
+  #interruptedRecordUntilMs: number | undefined;
   #requests: RemoteRequests | undefined;
 
   constructor(at: number, name: string, work: StepWork, context: CommandContext) {
@@ -147,8 +101,85 @@ export class StepCommand extends Command {
     return stepFailedError(this.name, error);
   }
 
+  get attempt(): StepAttempt {
+    return this.#attempt;
+  }
+
   override get attempts(): number {
     return this.#attempts;
+  }
+
+  /** When the latest attempt started. */
+  get startedMs(): number | undefined {
+    return this.#startedMs;
+  }
+
+  get failures(): StepFailures {
+    return this.#failures;
+  }
+
+  get stopState(): StopState {
+    return this.#stopState;
+  }
+
+  /** The workflow or scope was cancelled, so the step is not retried. */
+  get isCancelled(): boolean {
+    return this.#stopState === 'cancelled';
+  }
+
+  /** The step was stopped, but goes on until it knows its result. */
+  get isRerunning(): boolean {
+    return this.#stopState === 'rerunning' || this.#stopState === 'awaited-by-saga';
+  }
+
+  override get isAwaitedBySaga(): boolean {
+    return this.#stopState === 'awaited-by-saga';
+  }
+
+  /** The attempt that was under way when a saga began to wait for the step, if any. */
+  get stoppedAttempt(): number | undefined {
+    return this.#stoppedAttempt;
+  }
+
+  /** The stored result of the latest attempt that succeeded after its timeout. */
+  get late(): LateResult | undefined {
+    return this.#late;
+  }
+
+  /** The same for an attempt that has stalled. It prevents no rerun, and changes no replay. */
+  get doubtful(): { readonly value?: unknown } | undefined {
+    return this.#doubtful;
+  }
+
+  /** The messages of the latest late or doubtful result, until they are published or a later attempt completes. */
+  get heldMessages(): readonly HeldMessage[] {
+    return this.#heldMessages;
+  }
+
+  get publishedMessageIds(): ReadonlySet<string> | undefined {
+    return this.#publishedMessageIds;
+  }
+
+  get keptProgress(): unknown {
+    return this.#keptProgress;
+  }
+
+  /** The transactions of earlier runs that may have done the step's work. */
+  get earlierEffects(): EarlierEffects | undefined {
+    return this.#earlierEffects;
+  }
+
+  /** Set if an interrupted attempt before the current one may have committed: when its record may expire. */
+  get interruptedRecordUntilMs(): number | undefined {
+    return this.#interruptedRecordUntilMs;
+  }
+
+  get isDoneByHand(): boolean {
+    return this.attempt.kind === 'completed' && this.attempt.isDoneByHand;
+  }
+
+  get isTimeoutExtended(): boolean {
+    return 'isExtended' in this.attempt && this.attempt.isExtended;
   }
 
   /** Only remote attempts have one. `StepRun` times out local ones. */
@@ -172,9 +203,7 @@ export class StepCommand extends Command {
 
   /** Whether the step's effect would be undone or be unwanted. Past the point of no return, only a scope rolls back. */
   get isRollbackPending(): boolean {
-    return (
-      this.stopReason !== undefined || ((this.isRerunning || this.isCancelled) && !this.context.hasIrreversibleWork)
-    );
+    return this.stopReason !== undefined || (this.#stopState !== 'unstopped' && !this.context.hasIrreversibleWork);
   }
 
   override get resultSchema(): StandardSchemaV1 | undefined {
@@ -206,6 +235,11 @@ export class StepCommand extends Command {
     return this.attempt.kind === 'completed' || (this.late !== undefined && this.late.isAborted !== true);
   }
 
+  /** Whether an attempt, in this run or before a termination, may have had an effect without a whole result. */
+  get isEffectUnknown(): boolean {
+    return (this.#attempts > 0 || this.keptKey !== undefined) && !this.hasWholeResult;
+  }
+
   /** The scope has promised an end and abandoned the step, which may ignore its signal or crash the worker. */
   get hasOutlivedBoundedScope(): boolean {
     return this.isAbandoned && this.scope?.isWithinBound === true;
@@ -229,149 +263,134 @@ export class StepCommand extends Command {
     return this.keptKey?.hasBegun === true || (this.#requests?.begunAttempts.size ?? 0) > 0;
   }
 
+  /** A stopped remote step has waited in vain for a handler that has begun, and goes on with its remaining attempts. */
+  get isAskingAgain(): boolean {
+    return this.#requests?.isAskingAgain === true;
+  }
+
   /** Whether the step waits for a retry, although a handler may still execute its request. */
   get isUnanswered(): boolean {
     return this.attempt.kind === 'backing-off' && this.attempt.isUnanswered;
   }
 
+  /** In a retry, the step goes on with the progress that it had made when it failed. */
+  keepProgress(progress: unknown): void {
+    this.#keptProgress = progress;
+  }
+
+  /** In a retry or fork, the step must first look for the work of earlier runs. */
+  expectEarlierEffects(effects: EarlierEffects | undefined): void {
+    this.#earlierEffects = effects;
+  }
+
   onAttemptStarted(entry: Extract<JournalEntry, { kind: 'attempt' }>): void {
     const { attempt, atMs, sent } = entry;
-    const interruptions = 'interruptions' in this.attempt ? this.attempt.interruptions + 1 : 0;
-    if (interruptions > 0) this.followsUncountedTimeout = false;
-    this.interruptedRecordUntilMs =
-      interruptions === 0 ? undefined : (this.interruptedRecordUntilMs ?? this.#recordedUntilMs);
+    const interruptions = 'interruptions' in this.#attempt ? this.#attempt.interruptions + 1 : 0;
+    if (interruptions > 0) this.#failures = withoutLastTimeout(this.#failures);
+    this.#interruptedRecordUntilMs =
+      interruptions === 0 ? undefined : (this.#interruptedRecordUntilMs ?? this.#recordedUntilMs);
     this.#recordedUntilMs = entry.recordedUntilMs;
     this.#attempts = attempt;
-    this.startedMs = atMs;
-    this.isTimeoutExtended = false;
+    this.#startedMs = atMs;
     if (sent === true && this.step.remote !== undefined) {
       this.requests.onSent(entry, this.isSent || this.isUnanswered);
-      this.attempt = { kind: 'sent', interruptions, dueMs: this.requests.attemptDueMs(atMs) };
-    } else if (interruptions === 0) this.attempt = FIRST_RUN;
-    else this.attempt = { kind: 'running', interruptions, nextMs: atMs + this.#crashBackoffMs(interruptions) };
+      this.#attempt = { kind: 'sent', interruptions, dueMs: this.requests.attemptDueMs(atMs), isExtended: false };
+    } else if (interruptions === 0) this.#attempt = FIRST_RUN;
+    else this.#attempt = { kind: 'running', interruptions, nextMs: atMs + this.#crashBackoffMs(interruptions) };
   }
 
   onAttemptFailed(entry: Extract<JournalEntry, { kind: 'attempt-failed' }>): void {
-    const { atMs, nextMs, spent, error, late, doubtful, dependency } = entry;
-    this.attempt = {
+    const { atMs, nextMs, error, late, doubtful, dependency } = entry;
+    this.#attempt = {
       kind: 'backing-off',
       nextMs,
       isUnanswered: this.isSent && error.code === 'WORKFLOW_STEP_TIMED_OUT',
       outage: dependency === undefined ? undefined : { dependency, failedMs: atMs, error },
     };
     if (!this.isUnanswered) this.#requests?.begunAttempts.delete(this.#attempts);
-    this.late = late ?? this.late;
-    this.doubtful = doubtful ?? this.doubtful;
-    this.#lastFailureMs = atMs;
-    this.#isDeferred = entry.isDeferred === true;
-    this.failingSinceMs = this.#isDeferred ? undefined : (this.failingSinceMs ?? atMs);
-    if (spent) this.lastError = error;
-    if (spent) this.failures += 1;
-    this.uncountedFailures = spent ? 0 : this.uncountedFailures + 1;
-    this.followsUncountedTimeout = !spent && error.code === 'WORKFLOW_STEP_TIMED_OUT';
+    this.#late = late ?? this.#late;
+    this.#doubtful = doubtful ?? this.#doubtful;
+    this.#failures = withFailure(this.#failures, entry);
   }
 
   onOverdue(timedOutMs: number, retryMs?: number): void {
-    this.attempt = { kind: 'overdue', dueMs: this.requests.lastReplyMs(timedOutMs), retryMs };
-    this.isTimeoutExtended = false;
+    this.#attempt = { kind: 'overdue', dueMs: this.requests.lastReplyMs(timedOutMs), retryMs, isExtended: false };
   }
 
   onAskingAgain(): void {
-    if (this.attempt.kind !== 'overdue') return;
-    this.attempt = { kind: 'backing-off', nextMs: this.attempt.retryMs ?? 0, isUnanswered: true };
-    this.isAskingAgain = true;
+    if (this.#attempt.kind !== 'overdue') return;
+    this.#attempt = { kind: 'backing-off', nextMs: this.#attempt.retryMs ?? 0, isUnanswered: true };
+    this.requests.onAskingAgain();
   }
 
   onTimeoutExtended(dueMs: number): void {
-    if ('dueMs' in this.attempt) this.attempt = { ...this.attempt, dueMs };
-    this.isTimeoutExtended = true;
-  }
-
-  /** Call when the step is stopped between attempts. @returns whether it stays open for the reply to its request */
-  expectLateReply(): boolean {
-    // A retry has yet to repeat the request that a handler had begun.
-    if (this.#attempts === 0) return this.hasBegun;
-    if (!this.isUnanswered || !this.compensatesLateReply) return false;
-    if (!this.isAskingAgain || !this.hasBegun) this.onOverdue(this.#lastFailureMs, this.nextMs);
-    return true;
+    if ('dueMs' in this.#attempt) this.#attempt = { ...this.#attempt, dueMs, isExtended: true };
   }
 
   onCompleted({ isDoneByHand }: Extract<JournalEntry, { kind: 'completed' }>): void {
-    this.attempt = COMPLETED;
-    this.heldMessages = NO_MESSAGES;
-    this.isDoneByHand = isDoneByHand === true;
+    this.#attempt = isDoneByHand === true ? DONE_BY_HAND : COMPLETED;
+    this.#heldMessages = NO_MESSAGES;
   }
 
   onMessagesRecorded({ published, held }: EntryOfKind<'messages'>): void {
-    this.heldMessages = held;
-    for (const { messageId } of published) (this.publishedMessageIds ??= new Set()).add(messageId);
+    this.#heldMessages = held;
+    for (const { messageId } of published) (this.#publishedMessageIds ??= new Set()).add(messageId);
   }
 
-  onFailed(late: StepCommand['late']): void {
-    this.attempt = { kind: 'failed' };
-    this.late = late ?? this.late;
+  onFailed(late: LateResult | undefined): void {
+    this.#attempt = { kind: 'failed' };
+    this.#late = late ?? this.#late;
   }
 
   onStuck({ error, late }: Extract<JournalEntry, { kind: 'stuck' }>): void {
-    this.attempt = { kind: 'stuck', error };
-    this.lastError = error;
-    this.isNextQuestion = false;
+    this.#attempt = { kind: 'stuck', error, isNextQuestion: false };
+    this.#failures = { ...this.#failures, lastError: error };
     // See `lateResultBeforeHold` for all other steps.
-    if (this.isAwaitedBySaga) this.late = late ?? this.late;
+    if (this.isAwaitedBySaga) this.#late = late ?? this.#late;
+  }
+
+  onOtherQuestionAnswered(): void {
+    if (this.#attempt.kind === 'stuck') this.#attempt = { ...this.#attempt, isNextQuestion: true };
   }
 
   /** Needs no journal entry, because a replay does not check when an attempt started. */
   endBackoff(nowMs: number): void {
-    if (this.attempt.kind === 'backing-off') this.attempt = { ...this.attempt, nextMs: nowMs, outage: undefined };
+    if (this.#attempt.kind === 'backing-off') this.#attempt = { ...this.#attempt, nextMs: nowMs, outage: undefined };
   }
 
   /** Needs no journal entry either. */
   extendBackoff(nextMs: number): void {
-    if (this.attempt.kind === 'backing-off') this.attempt = { ...this.attempt, nextMs };
+    if (this.#attempt.kind === 'backing-off') this.#attempt = { ...this.#attempt, nextMs };
   }
 
   onResumed(): void {
-    if (this.attempt.kind !== 'stuck') return;
-    this.attempt = READY;
-    this.failures = 0;
-    this.failingSinceMs = undefined;
-    this.followsUncountedTimeout = false;
+    if (this.#attempt.kind !== 'stuck') return;
+    this.#attempt = READY;
+    this.#failures = withNewAttempts(this.#failures);
     // The step has found nothing there, or the operator has decided that it must run.
-    this.earlierEffects = undefined;
+    this.#earlierEffects = undefined;
   }
 
-  /** A cancellation or the step's scope has stopped it. */
-  onStopped(): void {
-    if (this.awaitResultByDefault()) return;
-    const isFirstStop = !this.isRerunning;
-    this.isRerunning = this.step.rerunsOnCancel === true;
-    this.isCancelled = !this.isRerunning && (!this.isSent || this.context.has('stopsRemoteSteps'));
-    const isHeld = this.attempt.kind === 'stuck' && this.attempt.error.code !== 'STORE_COMMIT_UNKNOWN';
-    if (isHeld && isFirstStop && this.expectRerun()) this.onResumed();
+  /** @returns what the caller must do with the step */
+  stop(stop: Stop): StopDecision['action'] {
+    const decision = decideStop(this, stop);
+    if (decision.state === 'awaited-by-saga') this.awaitForSaga();
+    else this.#stopState = decision.state;
+    this.#prepare(decision);
+    return decision.action;
   }
 
-  /**
-   * Call when the step is stopped. A held step stays held, because its provider may have forgotten the key by now.
-   * @returns whether it goes on because of its `compensate`
-   */
-  awaitResultByDefault(): boolean {
-    if (this.isAwaitedBySaga) return true;
-    const needsResult = rerunsByDefault(this.step) && !this.isCancelled && this.#isEffectUnknown;
-    if (!needsResult || !this.context.sagaRule.adopt()) return false;
-    this.isAwaitedBySaga = true;
-    this.isRerunning = true;
-    if (this.inDoubt) this.stoppedAttempt = this.#attempts;
-    // A deferral must not hide a stopped run for days.
-    if (this.#isDeferred) this.endBackoff(0);
-    return true;
+  /** Call after `onAttemptFailed`. @returns what the caller must do with the step */
+  applyEarlierStop(): FailureDecision['action'] {
+    const decision = decideAfterFailedAttempt(this);
+    this.#prepare(decision);
+    return decision.action;
   }
 
-  /** Call between attempts. @returns whether the stopped step runs again, because an attempt may have had its effect */
-  expectRerun(): boolean {
-    if (!this.isRerunning || !this.#isEffectUnknown) return false;
-    if (this.isAwaitedBySaga) return true;
-    // Before the saga rules, the value of an aborted attempt counted as a result.
-    return (this.hasResult ? this.context.sagaRule : this.context.settlingRule).adopt();
+  awaitForSaga(): void {
+    if (this.isAwaitedBySaga) return;
+    this.#stopState = 'awaited-by-saga';
+    if (this.inDoubt) this.#stoppedAttempt = this.#attempts;
   }
 
   /** A number in [0, 1) that differs between steps and rounds, and is the same on every worker. */
@@ -379,8 +398,18 @@ export class StepCommand extends Command {
     return new SeededRandomValues(`${this.context.record.seed}/${this.at}`).next(round) / 2 ** 32;
   }
 
-  get #isEffectUnknown(): boolean {
-    return (this.#attempts > 0 || this.keptKey !== undefined) && !this.hasWholeResult;
+  #prepare({ adopts, attemptChange }: Preparation): void {
+    if (adopts !== undefined) this.context[adopts].adopt();
+    switch (attemptChange) {
+      case 'end-backoff':
+        return this.endBackoff(0);
+      case 'resume':
+        return this.onResumed();
+      case 'make-overdue':
+        return this.onOverdue(this.#failures.lastMs, this.nextMs);
+      case undefined:
+        return undefined;
+    }
   }
 
   /** The jitter is stable across replays, and separates steps that were interrupted together. */

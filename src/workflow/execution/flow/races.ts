@@ -103,8 +103,7 @@ function stopLoser(host: RaceHost, promise: PromiseLike<unknown>): readonly Canc
       if (operation.phase === 'running' || operation.phase === 'failing') unfinished.push(operation);
       host.scopes.cancel(operation);
     } else if (operation instanceof Command && operation.state === 'open') {
-      operation.state = 'withdrawn';
-      operation.hasLostRace = true;
+      operation.loseRace();
       host.hasLostWaits = true;
       ignoreCatchCalls(host, promise as Promise<unknown>);
     }

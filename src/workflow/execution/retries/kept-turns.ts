@@ -208,7 +208,7 @@ export class KeptTurns implements EarlierRun {
     command.place = earlier.place;
     if (index >= 0 || others.length === 0) command.keptKey = earlier.keptKey;
     if (index >= 0) resumeFrom(earlier, command);
-    if (command instanceof StepCommand && others.length === 0) command.earlierEffects = earlier.effects;
+    if (command instanceof StepCommand && others.length === 0) command.expectEarlierEffects(earlier.effects);
     this.#commandByPlace.set(earlier.place, command);
     if (index >= 0) this.#expected.splice(index, 1);
     else this.#rejoinAt(earlier.place);
@@ -434,6 +434,6 @@ function isConditionMet(command: Command): boolean {
 
 /** A command that is repeated in its own turn goes on from where the earlier run has left it. */
 function resumeFrom(earlier: EarlierCommand, command: Command): void {
-  if (command instanceof StepCommand) command.keptProgress = earlier.progress;
+  if (command instanceof StepCommand) command.keepProgress(earlier.progress);
   if (command instanceof SleepCommand) command.keptDueMs = earlier.movedToMs;
 }

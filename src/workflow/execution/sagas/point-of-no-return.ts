@@ -78,8 +78,8 @@ export class PointOfNoReturn {
   /** Call before the code receives the command's end. A stop that came meanwhile is too late. */
   pass(command: Command, hasCompleted: boolean): void {
     this.#irreversible.push(command);
-    command.owesCancellation = false;
-    for (const each of this.#host.open) if (each.isAwaitedBySaga) each.owesCancellation = false;
+    command.forgetCancellation();
+    for (const each of this.#host.open) if (each.isAwaitedBySaga) each.forgetCancellation();
     if (hasCompleted) this.#forgetScopeTimeout(command);
   }
 
@@ -88,7 +88,7 @@ export class PointOfNoReturn {
     const { stopReason, scope } = command;
     if (!isTimeout(stopReason)) return;
     const hasStoppedOthers = this.#host.commands.some((each) => each !== command && each.stopReason === stopReason);
-    if (!hasStoppedOthers && scope?.forgetTimeout(stopReason) === true) command.stopReason = undefined;
+    if (!hasStoppedOthers && scope?.forgetTimeout(stopReason) === true) command.forgetStopReason();
   }
 }
 

@@ -1,5 +1,6 @@
 // Decides what a cancellation, a stopped scope and the end of a run do to an open command. All three wait for cleanup,
 // and for work that may have had an effect which they must undo. `CommandSettler` acts on the decision.
+// A step that the rules for all commands leave undecided follows `commands/step-stops.ts`.
 import type { Command } from '../command.js';
 import { isChild, type ChildCommand } from '../commands/child.js';
 import { isStep } from '../commands/step.js';
@@ -11,11 +12,8 @@ import { isStep } from '../commands/step.js';
 export function actionOnCancel(command: Command): 'await' | 'reject' | 'ignore' {
   if (command.isDeadline || command.scope?.isWithinCleanup === true) return 'ignore';
   if (alwaysFinishes(command)) return 'await';
-  if (isLeftRunning(command)) return 'reject';
-  if (isStep(command)) command.onStopped();
-  if (awaitsEffect(command) || isRunningLocally(command)) return 'await';
-  // A cancellation does not reach the handler of a remote step, which may never reply.
-  return isStep(command) && command.isSent && !command.context.has('stopsRemoteSteps') ? 'await' : 'reject';
+  if (isStep(command)) return command.stop('cancellation') === 'await' ? 'await' : 'reject';
+  return !isLeftRunning(command) && awaitsEffectOfChild(command) ? 'await' : 'reject';
 }
 
 /**
@@ -25,9 +23,12 @@ export function actionOnCancel(command: Command): 'await' | 'reject' | 'ignore' 
  */
 export function actionOnScopeStop(command: Command, isReused: boolean): 'await' | 'abandon' | 'reject' {
   if (command.isCleanup) return 'await';
-  if (isStep(command)) command.onStopped();
-  if ((isReused && needsResult(command)) || awaitsEffect(command)) return 'await';
-  return isReused || command.kind === 'publish' || isRunningLocally(command) ? 'abandon' : 'reject';
+  if (isStep(command)) {
+    const action = command.stop(isReused ? 'reused-scope' : 'scope');
+    return action === 'end' ? 'reject' : action;
+  }
+  if ((isReused && command.compensate !== undefined) || awaitsEffectOfChild(command)) return 'await';
+  return isReused || command.kind === 'publish' ? 'abandon' : 'reject';
 }
 
 /**
@@ -45,16 +46,9 @@ export function actionOnRunClose(
   if (command.isDeadline || alwaysFinishes(command)) return 'await';
   if (command.isWait) return 'withdraw';
   if (!isFailure || (isOwedResult && command.context.settlingRule.adopt())) return 'await';
-  if (!isStep(command)) return actionOnChildOfFailedRun(command);
+  if (!isStep(command)) return !isLeftRunning(command) && awaitsEffectOfChild(command) ? 'cancel' : 'withdraw';
   if (!command.context.has('failureStopsWork')) return 'await';
-  // The failure of another branch stops the step as a cancellation does.
-  if (command.step.rerunsOnCancel === true) command.onStopped();
-  else command.awaitResultByDefault();
-  return command.inDoubt || awaitsEffect(command) ? 'await' : 'withdraw';
-}
-
-function actionOnChildOfFailedRun(command: Command): 'withdraw' | 'cancel' {
-  return !isLeftRunning(command) && awaitsEffect(command) ? 'cancel' : 'withdraw';
+  return command.stop('failure') === 'await' ? 'await' : 'withdraw';
 }
 
 /** A publish is sent with its command, so nothing can stop it. */
@@ -67,14 +61,6 @@ function isLeftRunning(command: Command): boolean {
   return isChild(command) && command.isPartOfSaga && command.context.hasIrreversibleWork;
 }
 
-function isRunningLocally(command: Command): boolean {
-  return isStep(command) && command.attempt.kind === 'running';
-}
-
-function needsResult(command: Command): boolean {
-  return command.compensate !== undefined || (isStep(command) && command.step.rerunsOnCancel === true);
-}
-
 /** A child can complete before its cancellation arrives, so a saga undoes nothing until it knows the child's end. */
 function awaitChildOfSaga(child: ChildCommand): boolean {
   const { at, compensate, context, scope } = child;
@@ -84,14 +70,12 @@ function awaitChildOfSaga(child: ChildCommand): boolean {
     context.awaitedChildren.isRecorded(at) || (compensate === undefined && child.isPartOfSaga && context.isSaga);
   const isGracePeriodOver = scope?.acceptsCleanup === false;
   if (!isNeeded || isGracePeriodOver || !context.sagaRule.adopt()) return false;
-  child.isAwaitedBySaga = true;
+  child.awaitForSaga();
   context.awaitedChildren.add(at);
   return true;
 }
 
-/** Whether the command may have had an effect, and stays open to learn it: from its attempt, a rerun or a late reply. */
-function awaitsEffect(command: Command): boolean {
-  if (isChild(command)) return command.hasStartedChild && (awaitChildOfSaga(command) || needsResult(command));
-  if (!needsResult(command)) return false;
-  return isStep(command) && (command.inDoubt || command.expectRerun() || command.expectLateReply());
+/** Whether the command is a child that may have had an effect, and stays open to learn it. */
+function awaitsEffectOfChild(command: Command): boolean {
+  return isChild(command) && command.hasStartedChild && (awaitChildOfSaga(command) || command.compensate !== undefined);
 }

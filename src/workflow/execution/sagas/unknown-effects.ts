@@ -41,7 +41,8 @@ export class UnknownEffects {
   }
 
   onStopped(command: StepCommand): void {
-    const { at, attempts, lastError: error = UNANSWERED_ERROR, keptKey, step } = command;
+    const { at, attempts, failures, keptKey, step } = command;
+    const error = failures.lastError ?? UNANSWERED_ERROR;
     const hasBegun = (attempts > 0 || keptKey !== undefined) && step.mapRole?.kind !== 'start';
     if (hasBegun && !this.#ends.has(at)) this.#add({ command, effect: effectOf(command), error, cause: 'stopped' });
   }

@@ -19,7 +19,7 @@ export function describeStuckStep(
 
 /** A rollback asks its questions together. After an answer, it repeats the first open one for the log and the history. */
 export function nextQuestionEntry({ open }: Execution, atMs: number): JournalEntry | undefined {
-  const next = open.filter(isStep).find(({ isNextQuestion }) => isNextQuestion);
+  const next = open.filter(isStep).find(({ attempt }) => attempt.kind === 'stuck' && attempt.isNextQuestion);
   return next?.attempt.kind === 'stuck' ? { kind: 'stuck', at: next.at, atMs, error: next.attempt.error } : undefined;
 }
 

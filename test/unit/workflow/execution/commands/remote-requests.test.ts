@@ -1,5 +1,6 @@
 // When the requests of a remote step expire, and how long the step waits for their replies. An attempt takes 100 ms.
 import { expect, it } from 'vitest';
+import type { StepCommand } from '../../../../../src/workflow/execution/commands/step.js';
 import { COMPENSATED, REMOTE, builtStep, type BuiltStep } from '../../../../support/workflow/built-commands.js';
 import { TIMED_OUT, attempted, retried } from '../../../../support/workflow/built-runs.js';
 
@@ -17,6 +18,11 @@ function stepAfter(events: Event[], options: BuiltStep = {}) {
     else step.onAttemptFailed(event);
   }
   return step;
+}
+
+function awaitsReplyWhenStopped(step: StepCommand): boolean {
+  step.onScopeStopped(new Error('stopped'));
+  return step.applyEarlierStop() === 'await-reply';
 }
 
 it.each<[string, BuiltStep, number | undefined, number, number, number | undefined]>([
@@ -87,22 +93,22 @@ it.each<[string, Event[], BuiltStep, boolean, number | undefined]>([
 ])('a stopped step that %s waits only for a reply that it must compensate', (_, events, options, waits, dueMs) => {
   const step = stepAfter(events, options);
 
-  expect([step.expectLateReply(), step.dueMs]).toEqual([waits, dueMs]);
+  expect([awaitsReplyWhenStopped(step), step.dueMs]).toEqual([waits, dueMs]);
 });
 
 it('a stopped step whose handler had begun before a retry waits for its reply without a due time', () => {
   const step = stepAfter([], COMPENSATED);
   step.keptKey = { key: 'k', requests: [], hasBegun: true };
 
-  expect([step.expectLateReply(), step.dueMs]).toEqual([true, undefined]);
+  expect([awaitsReplyWhenStopped(step), step.dueMs]).toEqual([true, undefined]);
 });
 
 it('a stopped step asks again only after it has waited in vain for a handler that has begun', () => {
   const step = stepAfter([sent(1, 0, { expiresMs: 100 }), timedOut(100)], COMPENSATED);
   step.requests.onReceipt({ at: 0, attempt: 1 });
   step.onAskingAgain();
-  expect([step.expectLateReply(), step.dueMs]).toEqual([true, 200]);
+  expect([awaitsReplyWhenStopped(step), step.dueMs]).toEqual([true, 200]);
   step.onAskingAgain();
 
-  expect([step.expectLateReply(), step.dueMs, step.nextMs]).toEqual([true, undefined, 110]);
+  expect([awaitsReplyWhenStopped(step), step.dueMs, step.nextMs]).toEqual([true, undefined, 110]);
 });

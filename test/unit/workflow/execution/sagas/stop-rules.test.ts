@@ -102,7 +102,7 @@ it.each([
   ['a rerun', false, RERUN],
 ])('a stop cancels the further attempts of %s: %s', (_, isCancelled, options) => {
   const step = running(options);
-  step.onStopped();
+  step.stop('cancellation');
 
   expect(step.isCancelled).toBe(isCancelled);
 });
@@ -114,7 +114,7 @@ it.each([
 ])('a stop retries a stuck step only if it is a rerun that is safe to repeat: %s', (_, options, code, state) => {
   const step = running(options);
   step.onStuck({ kind: 'stuck', at: 0, atMs: 0, error: { ...DECLINED, code } });
-  step.onStopped();
+  step.stop('cancellation');
 
   expect(step.attempt.kind).toBe(state);
 });
@@ -129,8 +129,10 @@ it.each<[string, BuiltStep, boolean, string]>([
   ["the same with onExhausted: 'fail'", { ...COMPENSATED, onExhausted: 'fail' }, true, 'failed'],
   ['a transactional step with a compensation', { ...COMPENSATED, effects: {} as never }, false, 'failed'],
 ])('the last attempt of %s fails or holds the run', (_, options, isStopped, kind) => {
-  const step = Object.assign(running(options), { failures: 2 });
-  if (isStopped) step.onStopped();
+  const step = backingOff(options);
+  step.onAttemptFailed(retried(0));
+  step.onAttemptStarted(attempted(0, { attempt: 3 }));
+  if (isStopped) step.stop('cancellation');
 
   expect(attemptFailedEntry(step, new Error('down'), { nowMs: 0, random: () => 0 }, undefined).kind).toBe(kind);
 });
