@@ -1,4 +1,4 @@
-// Publishes barriers in the background. The timeout barrier repeats a barrier that does not arrive.
+// Publishes barriers, wake-ups and expired events in the background. The timeout barrier repeats one that does not arrive.
 import { minutes } from '../../core/base/options.js';
 import { encodeEventPayload, type WorkflowCodec } from '../../core/formats/workflow-codec.js';
 import type { MessageProperties } from '../../core/message/properties.js';
@@ -20,7 +20,7 @@ interface Context extends Pick<ExtensionContext, 'stalls' | 'fullName'> {
     Partial<Pick<ExtensionContext['publishers'], 'audience'>>;
 }
 
-export class BarrierPublisher {
+export class ControlPublisher {
   readonly #context: Context;
   readonly #senderId: string;
   readonly #wakeUpChannel: WakeUpChannel | undefined;

@@ -16,16 +16,16 @@ import type { AwaitedChildren } from './sagas/awaited-children.js';
 import type { CancellationScope } from './cancellation-scope.js';
 import type { ResolvedCompensation } from './command-specs.js';
 import type { JournalFormat } from './journal-format.js';
-import type { SettlingRule } from '../old-formats/rule-adoption.js';
+import type { RuleAdoption } from '../old-formats/rule-adoption.js';
 import type { StepDefaults } from './step-defaults.js';
 
 /** What the commands of one run share. */
 export interface CommandContext extends Pick<JournalFormat, 'has'> {
   readonly record: { readonly seed: string };
   readonly workflow: { readonly options: StepDefaults };
-  readonly settlingRule: SettlingRule;
-  readonly sagaRule: SettlingRule;
-  readonly doubtRule: SettlingRule;
+  readonly ruleAdoption: RuleAdoption;
+  readonly sagaRule: RuleAdoption;
+  readonly doubtRule: RuleAdoption;
   readonly awaitedChildren: AwaitedChildren;
   /** Whether a failure could undo something: the code has used `compensate`, or an ancestor has. */
   readonly isSaga: boolean;

@@ -56,7 +56,7 @@ import type { RunEnding } from './run-state.js';
 import { CancellationScopes } from './flow/scopes.js';
 import { SearchAttributes } from './flow/search-attributes.js';
 import { SendableKeys } from './sendable-keys.js';
-import { SettlingRule } from '../old-formats/rule-adoption.js';
+import { RuleAdoption } from '../old-formats/rule-adoption.js';
 import { SignalHandlers } from './flow/signal-handlers.js';
 import { StreamWrites } from './flow/stream-writes.js';
 import { endsBlockedRun, inheritedCancellation, unseenTurns } from './turns.js';
@@ -83,9 +83,9 @@ export class Execution {
   readonly scopes: CancellationScopes;
   readonly signalHandlers: SignalHandlers = new SignalHandlers(this);
   readonly addedHandlerWait: AddedHandlerWait = new AddedHandlerWait(this);
-  readonly settlingRule: SettlingRule = new SettlingRule(this, 'settlingAfterStop');
-  readonly sagaRule: SettlingRule = new SettlingRule(this, 'sagaRules');
-  readonly doubtRule: SettlingRule = new SettlingRule(this, 'doubtRules');
+  readonly ruleAdoption: RuleAdoption = new RuleAdoption(this, 'settlingAfterStop');
+  readonly sagaRule: RuleAdoption = new RuleAdoption(this, 'sagaRules');
+  readonly doubtRule: RuleAdoption = new RuleAdoption(this, 'doubtRules');
   readonly awaitedChildren: AwaitedChildren = new AwaitedChildren();
   readonly updates: Updates;
   readonly values: ReceivedValues = new ReceivedValues(this, () => this.#deps.logger);
@@ -384,7 +384,7 @@ export class Execution {
     this.#format.expect(journal);
     this.#format.requireFor(this.record.input);
     this.#commandList.expect(journal);
-    this.#expectSettlingRules(journal);
+    this.#expectRuleAdoptions(journal);
     this.awaitedChildren.expect(journal);
     this.#sendableKeys.expect(journal);
     this.mistakes.expect(journal);
@@ -419,9 +419,9 @@ export class Execution {
     this.#blockOnUnstorableResult();
   }
 
-  #expectSettlingRules(journal: readonly JournalEntry[]): void {
+  #expectRuleAdoptions(journal: readonly JournalEntry[]): void {
     // Old releases stored the results of a paused run without a mark.
-    this.settlingRule.expect(journal, true);
+    this.ruleAdoption.expect(journal, true);
     // A stop that release 1.9.0 has applied stays as it was, because that worker has dropped the results of its children.
     const mayLackTurns = this.record.status === 'blocked' || endsBlockedRun(journal.at(-1));
     this.sagaRule.expect(journal, mayLackTurns);
@@ -444,7 +444,7 @@ export class Execution {
   newMarkers(atMs: number): readonly CommandEntry[] {
     return [
       ...this.#format.requiredMarkers(atMs),
-      ...this.settlingRule.takeNewMarkers(atMs),
+      ...this.ruleAdoption.takeNewMarkers(atMs),
       ...this.sagaRule.takeNewMarkers(atMs),
       ...this.doubtRule.takeNewMarkers(atMs),
       ...this.#sendableKeys.takeNewMarkers(atMs),

@@ -100,7 +100,7 @@ export function deadLetterReason(name: string, { id }: EventMessage, result: Int
 /** The outcome for a message whose event could not be stored. */
 export async function outcomeOfStoreError(error: unknown, deps: IntakeDependencies): Promise<Outcome> {
   if (!(await deps.records.isOutage(error, () => deps.newSeed()))) return retry(toError(error));
-  deps.queuedCalls?.onOutage();
+  deps.topicCatchUp?.onOutage();
   return withSteadyProbes(dependencyDown(`workflow store ${deps.records.storeName}`, { reason: toError(error) }));
 }
 

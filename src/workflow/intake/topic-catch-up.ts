@@ -61,7 +61,7 @@ interface Barrier {
   checkedMs: number;
 }
 
-export class QueuedCalls {
+export class TopicCatchUp {
   readonly postponements: BacklogPostponements = new BacklogPostponements(() => this.#deps.clock.now());
   readonly #deps: Dependencies;
   readonly #publish: PublishBarrier;

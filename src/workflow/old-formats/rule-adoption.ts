@@ -21,7 +21,7 @@ const MARKER_FIELD_BY_FEATURE = {
 
 type Feature = keyof typeof MARKER_FIELD_BY_FEATURE;
 
-export class SettlingRule {
+export class RuleAdoption {
   readonly #host: Host;
   readonly #feature: Feature;
   #firstTurn = 0;

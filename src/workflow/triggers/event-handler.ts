@@ -81,10 +81,10 @@ export function createEventHandler(
 }
 
 /** After an outage, a backlog of wake-ups delays the barriers. At other times, they must not slow the other handlers. */
-function isUrgent(name: string, event: EventMessage, { queuedCalls }: IntakeDependencies): boolean {
+function isUrgent(name: string, event: EventMessage, { topicCatchUp }: IntakeDependencies): boolean {
   return (
     barrierSentMs(event) !== undefined &&
-    (event.pulseworkCallId !== undefined || queuedCalls?.isRecovering(name) === true)
+    (event.pulseworkCallId !== undefined || topicCatchUp?.isRecovering(name) === true)
   );
 }
 
@@ -152,7 +152,7 @@ async function handleConverted(
 
 /** Only the sender of a barrier asks for its receipt. Waking the run on another worker would make it send one too. */
 async function handleReceiptBarrier(key: WorkflowKey, callId: string, deps: IntakeDependencies): Promise<Outcome> {
-  if (deps.queuedCalls?.onBarrier(key, callId) === true) deps.wake(key, false);
+  if (deps.topicCatchUp?.onBarrier(key, callId) === true) deps.wake(key, false);
   else await deps.records.receipts.add(callId);
   return success();
 }
@@ -173,7 +173,7 @@ async function handle(
     if (sentMs !== WAKE_UP_TIME) {
       // The run asks for another barrier.
       if (sentMs !== undefined && deps.isStaleBarrier?.(name, publishTimeMs) === true) return success();
-      deps.queuedCalls?.onTopicEvent(name, payload, publishTimeMs);
+      deps.topicCatchUp?.onTopicEvent(name, payload, publishTimeMs);
       const result = await storePublishedEvent(
         name,
         eventToStore(delivery),

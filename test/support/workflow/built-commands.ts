@@ -4,7 +4,7 @@ import type { CommandContext } from '../../../src/workflow/execution/command.js'
 import { StepCommand } from '../../../src/workflow/execution/commands/step.js';
 import { JournalFormat } from '../../../src/workflow/execution/journal-format.js';
 import { AwaitedChildren } from '../../../src/workflow/execution/sagas/awaited-children.js';
-import { SettlingRule } from '../../../src/workflow/old-formats/rule-adoption.js';
+import { RuleAdoption } from '../../../src/workflow/old-formats/rule-adoption.js';
 import { createStepSpec } from '../../../src/workflow/execution/flow/step-command.js';
 import { marker } from './built-runs.js';
 
@@ -15,9 +15,9 @@ export function commandContext(format = 4): CommandContext & { readonly turn: nu
     ...host,
     record: { seed: 'seed' },
     workflow: { options: {} },
-    settlingRule: new SettlingRule(host, 'settlingAfterStop'),
-    sagaRule: new SettlingRule(host, 'sagaRules'),
-    doubtRule: new SettlingRule(host, 'doubtRules'),
+    ruleAdoption: new RuleAdoption(host, 'settlingAfterStop'),
+    sagaRule: new RuleAdoption(host, 'sagaRules'),
+    doubtRule: new RuleAdoption(host, 'doubtRules'),
     awaitedChildren: new AwaitedChildren(),
     isSaga: false,
     hasIrreversibleWork: false,

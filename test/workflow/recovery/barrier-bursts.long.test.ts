@@ -3,8 +3,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { sleep } from '../../../src/core/base/async/waits.js';
 import { seconds } from '../../../src/index.js';
 import { FakeClock } from '../../../src/testing.js';
-import { BarrierPublisher } from '../../../src/workflow/client/control-publisher.js';
-import { QueuedCalls } from '../../../src/workflow/intake/topic-catch-up.js';
+import { ControlPublisher } from '../../../src/workflow/client/control-publisher.js';
+import { TopicCatchUp } from '../../../src/workflow/intake/topic-catch-up.js';
 import { memoryRecords } from '../../support/workflow/memory-records.js';
 import { SILENT_LOGGER } from '../../support/workflow/worker-parts.js';
 
@@ -15,7 +15,7 @@ it('each of 22,000 waits keeps its one barrier, and the oldest are forgotten onc
   const { records } = await memoryRecords();
   let confirmation: Promise<undefined> | undefined;
   const publish = () => (confirmation ??= sleep(clock, 5).then(() => (confirmation = undefined)));
-  const publisher = new BarrierPublisher(
+  const publisher = new ControlPublisher(
     {
       options: { clock },
       stalls: { stalled: () => () => undefined },
@@ -27,7 +27,7 @@ it('each of 22,000 waits keeps its one barrier, and the oldest are forgotten onc
   onTestFinished(() => publisher.close());
   let barrierCount = 0;
   const deps = { clock, logger: SILENT_LOGGER, records, newSeed: () => `${barrierCount++}` };
-  const calls = new QueuedCalls(deps, (key, callId) => publisher.sendWithReceipt(key, callId));
+  const calls = new TopicCatchUp(deps, (key, callId) => publisher.sendWithReceipt(key, callId));
   async function countWaiting(keys: typeof JOBS): Promise<number> {
     const checks = Promise.all(keys.map((key) => calls.check(key)));
     await clock.advanceBy(seconds(1));

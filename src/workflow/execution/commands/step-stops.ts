@@ -2,7 +2,7 @@
 // current attempt, a rerun or a late reply. Nothing here changes the step: `StepCommand` applies the decision.
 import type { CommandContext } from '../command.js';
 import type { StepSpec } from '../command-specs.js';
-import type { SettlingRule } from '../../old-formats/rule-adoption.js';
+import type { RuleAdoption } from '../../old-formats/rule-adoption.js';
 import { rerunsByDefault } from '../step-defaults.js';
 import type { StepFailures } from './step-failures.js';
 import type { StepAttempt, StopState } from './step-states.js';
@@ -17,12 +17,12 @@ export type Stop =
   /** The method has failed in another branch. */
   | 'failure';
 
-type RuleName = 'sagaRule' | 'settlingRule';
+type RuleName = 'sagaRule' | 'ruleAdoption';
 
 /** What the decisions read. `StepCommand` describes each member. */
 export interface StepAtStop {
   readonly step: StepSpec;
-  readonly context: Pick<CommandContext, 'has'> & Readonly<Record<RuleName, Pick<SettlingRule, 'applies'>>>;
+  readonly context: Pick<CommandContext, 'has'> & Readonly<Record<RuleName, Pick<RuleAdoption, 'applies'>>>;
   readonly stopState: StopState;
   readonly stopReason: Error | undefined;
   readonly endsAsCancelled: boolean;
@@ -111,7 +111,7 @@ function findRerun({ isEffectUnknown, hasResult, context }: StepAtStop, state: S
       return NO_PREPARATION;
     case 'rerunning': {
       // Before the saga rules, the value of an aborted attempt counted as a result.
-      const rule = hasResult ? 'sagaRule' : 'settlingRule';
+      const rule = hasResult ? 'sagaRule' : 'ruleAdoption';
       return context[rule].applies ? { adopts: rule } : undefined;
     }
   }

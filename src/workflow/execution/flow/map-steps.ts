@@ -10,7 +10,7 @@ import type { PromiseScope } from '../../../ports/workflow/nondeterminism-detect
 import type { MapOptions, RunningStep, StepOptions } from '../../define/step-options.js';
 import type { MapSlots, StepSpec } from '../command-specs.js';
 import { WorkflowError } from '../../define/workflow-errors.js';
-import type { SettlingRule } from '../../old-formats/rule-adoption.js';
+import type { RuleAdoption } from '../../old-formats/rule-adoption.js';
 import { objectHashOf, readKeys } from './map-items.js';
 import { createStepSpec } from './step-command.js';
 
@@ -25,7 +25,7 @@ interface MapHost {
   readonly isCancelled: boolean;
   /** False once the run is ending. */
   readonly acceptsUpdates: boolean;
-  readonly settlingRule: SettlingRule;
+  readonly ruleAdoption: RuleAdoption;
 }
 
 export type MapArguments = readonly [
@@ -87,7 +87,7 @@ export class Maps {
     const host = this.#host;
     /** The stops that cleanup has put off until its last item. */
     const stops: unknown[] = [];
-    const finishes = (): boolean => options.onCancel === 'finish' && host.settlingRule.adopt();
+    const finishes = (): boolean => options.onCancel === 'finish' && host.ruleAdoption.adopt();
     const putsOff = (error: unknown): boolean => {
       if (!isStop(error) || !finishes()) return false;
       stops.push(error);

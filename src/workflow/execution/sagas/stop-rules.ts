@@ -45,7 +45,7 @@ export function actionOnRunClose(
   // A deadline still limits the work that the run waits for. Its scope withdraws it.
   if (command.isDeadline || alwaysFinishes(command)) return 'await';
   if (command.isWait) return 'withdraw';
-  if (!isFailure || (isOwedResult && command.context.settlingRule.adopt())) return 'await';
+  if (!isFailure || (isOwedResult && command.context.ruleAdoption.adopt())) return 'await';
   if (!isStep(command)) return !isLeftRunning(command) && awaitsEffectOfChild(command) ? 'cancel' : 'withdraw';
   if (!command.context.has('failureStopsWork')) return 'await';
   return command.stop('failure') === 'await' ? 'await' : 'withdraw';

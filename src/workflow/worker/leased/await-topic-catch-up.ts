@@ -1,12 +1,12 @@
 // Keeps a leased workflow from advancing while calls from an outage may still be on its topic.
 import type { Clock } from '../../../ports/clock.js';
-import { MAX_CHECK_DELAY_MS, type QueuedCalls } from '../../intake/topic-catch-up.js';
+import { MAX_CHECK_DELAY_MS, type TopicCatchUp } from '../../intake/topic-catch-up.js';
 import { graceEndMs, workflowDeadlineMs } from '../commands/workflow-timeout.js';
 import type { LeasedWorkflow } from './leased-workflow.js';
 
-export interface QueuedCallDependencies {
+export interface CatchUpDependencies {
   readonly clock: Clock;
-  readonly queuedCalls: QueuedCalls;
+  readonly topicCatchUp: TopicCatchUp;
 }
 
 /**
@@ -14,21 +14,21 @@ export interface QueuedCallDependencies {
  * @param hasRunningSteps a shutdown ends the wait only after the steps have finished
  * @returns false if a termination, a shutdown or a long backlog has ended the wait
  */
-export async function awaitQueuedCalls(
+export async function awaitTopicCatchUp(
   leased: LeasedWorkflow,
-  { clock, queuedCalls }: QueuedCallDependencies,
+  { clock, topicCatchUp }: CatchUpDependencies,
   hasRunningSteps: () => boolean = () => false,
 ): Promise<boolean> {
   const { inbox, lease, waker } = leased;
   const mustPostpone = (hasChecked: boolean): boolean =>
     // A child does not know the deadlines of its ancestors.
     leased.record.parent === undefined &&
-    queuedCalls.isBehindLongBacklog(lease.key, hasChecked) &&
-    !deadlinesOf(leased).some((deadlineMs) => queuedCalls.postponements.endangers(deadlineMs));
+    topicCatchUp.isBehindLongBacklog(lease.key, hasChecked) &&
+    !deadlinesOf(leased).some((deadlineMs) => topicCatchUp.postponements.endangers(deadlineMs));
   while (!inbox.has('terminate') && (!waker.isDraining || hasRunningSteps())) {
     if (mustPostpone(false)) return false;
     // The read of the inbox reports the failure, and ends with the lease.
-    const delayMs = await queuedCalls.check(lease.key).catch(() => MAX_CHECK_DELAY_MS);
+    const delayMs = await topicCatchUp.check(lease.key).catch(() => MAX_CHECK_DELAY_MS);
     if (delayMs !== undefined) {
       if (mustPostpone(true)) return false;
       const timer = clock.setTimer(delayMs, () => waker.wakeWithoutEvent());

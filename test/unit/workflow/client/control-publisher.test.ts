@@ -4,7 +4,7 @@ import type { WakeUpChannel } from '../../../../src/ports/workflow/wake-up-chann
 import type { PublishFailure } from '../../../../src/handlers/base/publish-failure.js';
 import type { PendingPublish } from '../../../../src/handlers/state/pending-settlement.js';
 import { FakeClock } from '../../../../src/testing.js';
-import { BarrierPublisher } from '../../../../src/workflow/client/control-publisher.js';
+import { ControlPublisher } from '../../../../src/workflow/client/control-publisher.js';
 import { gate } from '../../../support/workflow/fleet-tools.js';
 
 const JOB = { name: 'job', id: 'a' };
@@ -27,7 +27,7 @@ function publisherWith(answer: () => Promise<PublishFailure | undefined>) {
     expectStart: () => () => undefined,
     receive: () => () => undefined,
   };
-  const publisher = new BarrierPublisher(context, 'me', channel);
+  const publisher = new ControlPublisher(context, 'me', channel);
   onTestFinished(() => publisher.close());
   return { publisher, stalls, published, fallbacks };
 }

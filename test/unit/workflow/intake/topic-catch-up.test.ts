@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { PulseworkError, minutes, seconds } from '../../../../src/index.js';
 import { FakeClock } from '../../../../src/testing.js';
 import type { EventMessage } from '../../../../src/workflow/events/event-message.js';
-import { QueuedCalls } from '../../../../src/workflow/intake/topic-catch-up.js';
+import { TopicCatchUp } from '../../../../src/workflow/intake/topic-catch-up.js';
 import { memoryRecords, storeIsDown } from '../../../support/workflow/memory-records.js';
 import { SILENT_LOGGER } from '../../../support/workflow/worker-parts.js';
 
@@ -27,7 +27,7 @@ async function world() {
     const warnings: string[] = [];
     const logger = { ...SILENT_LOGGER, warn: (message: string) => void warnings.push(message) };
     const deps = { clock, logger, records, newSeed: () => `barrier-${++seedCount}` };
-    const calls = new QueuedCalls(deps, (_, callId) => (barriers.push(callId), confirm()));
+    const calls = new TopicCatchUp(deps, (_, callId) => (barriers.push(callId), confirm()));
     const storeAnswers = () => calls.observe(READ, Promise.resolve());
     return {
       calls,

@@ -139,7 +139,7 @@ describe('a step that needs no result, or cannot learn it', () => {
 
 describe('a step that can learn its result', () => {
   const AWAITED = { state: 'awaited-by-saga', adopts: 'sagaRule' } as const;
-  const RERUNNING = { state: 'rerunning', adopts: 'settlingRule' } as const;
+  const RERUNNING = { state: 'rerunning', adopts: 'ruleAdoption' } as const;
   const remote = "a remote handler, a compensation and onCancel: 'stop'";
 
   it.each<Situation & { decision: Omit<StopDecision, 'action'> }>([

@@ -5,7 +5,7 @@ import { CancellationScope } from '../../../../../src/workflow/execution/cancell
 import type { Command } from '../../../../../src/workflow/execution/command.js';
 import { ChildCommand } from '../../../../../src/workflow/execution/commands/child.js';
 import type { StepCommand } from '../../../../../src/workflow/execution/commands/step.js';
-import { SettlingRule } from '../../../../../src/workflow/old-formats/rule-adoption.js';
+import { RuleAdoption } from '../../../../../src/workflow/old-formats/rule-adoption.js';
 import { attemptFailedEntry, refusalEntry } from '../../../../../src/workflow/execution/step-end.js';
 import {
   actionOnCancel,
@@ -149,7 +149,7 @@ it('a step is marked as refused, but a compensation that refuses needs manual in
 
 describe('the rule that lets stopped work finish', () => {
   function ruleIn(turn: number, journal: JournalEntry[] = [marker()]) {
-    const rule = new SettlingRule({ ...commandContext(), turn }, 'settlingAfterStop');
+    const rule = new RuleAdoption({ ...commandContext(), turn }, 'settlingAfterStop');
     rule.expect(journal, true);
     return rule;
   }

@@ -56,7 +56,7 @@ function childOf(ancestors: Readonly<Record<string, Ancestor>>, outage: Outage =
     logger: { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) },
     records: { quiet: { runs: { readCancellation } } },
     cancelTriggers: new CancelTriggers(clock),
-    queuedCalls: {
+    topicCatchUp: {
       mayExistFor: () => outage.hasQueuedCalls ?? false,
       check: async () => outage.barrierDelayMs,
       // The start of the worker counts as the end of an outage.

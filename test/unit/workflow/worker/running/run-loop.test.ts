@@ -264,8 +264,8 @@ describe('after a store outage that the lease has outlasted', () => {
   async function waiting() {
     const calls: { mayExist: boolean; delayMs: number | undefined } = { mayExist: false, delayMs: 20 };
     const worker = await activated(chargeThenShip);
-    vi.spyOn(worker.deps.queuedCalls, 'mayExistFor').mockImplementation(() => calls.mayExist);
-    vi.spyOn(worker.deps.queuedCalls, 'check').mockImplementation(async () => calls.delayMs);
+    vi.spyOn(worker.deps.topicCatchUp, 'mayExistFor').mockImplementation(() => calls.mayExist);
+    vi.spyOn(worker.deps.topicCatchUp, 'check').mockImplementation(async () => calls.delayMs);
     calls.mayExist = true;
     await worker.activate();
     return { worker, calls };
