@@ -41,6 +41,15 @@ export async function untilAll(site: Site, ids: readonly string[], status: strin
   for (const id of ids) await site.untilStatus('checkout', id, status);
 }
 
+/** Waits until a cancelled order asks about its shipment, and answers that the courier has booked nothing. */
+export async function denyShipment(site: Site, id: string): Promise<void> {
+  await site.until(`the question of ${id}`, async () => {
+    const timeline = await site.run(`pulsework workflows show checkout ${id}`);
+    return timeline.includes('The rollback waits for the answer');
+  });
+  await site.paste(site.section('Decide about a step whose effect is unknown').block(1), { names: { 'A-1': id } });
+}
+
 /** Support refunds an order at the provider. */
 export async function refundByHand(site: Site, id: string): Promise<void> {
   await fetch(`${site.ledger.url}?action=manual-refund&id=${id}`, { method: 'POST' });

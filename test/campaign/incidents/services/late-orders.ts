@@ -82,7 +82,7 @@ const report = defineWorkflow({
     const time = scheduledTime(flow);
     const id = time === undefined || flow.id.includes('-manual-') ? flow.id : `${region} ${time.toISOString()}`;
     await flow.step('build', () => call('build', id), { compensate: { run: () => call('discard', id), redelivery } });
-    await flow.step('send', () => call('send', id), { redelivery });
+    await flow.step('send', () => call('send', id), { compensate: 'unnecessary', redelivery });
   },
 });
 

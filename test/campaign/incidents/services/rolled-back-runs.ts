@@ -2,7 +2,14 @@
 import { defineHandler, fixedBackoff, seconds, success, topic } from 'pulsework';
 import { defineConfig } from 'pulsework/operations';
 import { postgresWorkflowStore } from 'pulsework/postgres';
-import { defineWorkflow, scheduledTime, signalOn, startOn, type ExtendedFlow } from 'pulsework/workflow';
+import {
+  defineWorkflow,
+  scheduledTime,
+  signalOn,
+  startOn,
+  type ExtendedFlow,
+  type WorkflowsOptions,
+} from 'pulsework/workflow';
 import { z } from 'zod';
 import { call, importSample, pool, RELEASE, SITE_CONFIG } from './outside.js';
 
@@ -60,7 +67,7 @@ function shipBy(carrier: string) {
   };
 }
 
-const { definitions: shipOrders } = await importSample<{ definitions: (typeof checkout)[] }>('ship-order', {
+const { definitions: shipOrders } = await importSample<Pick<WorkflowsOptions, 'definitions'>>('ship-order', {
   shipByPost: shipBy('post'),
   shipByCourier: shipBy('courier'),
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { untilNoBacklog } from '../../backlogs.js';
 import type { Drill } from '../../drill.js';
 import { each } from '../../numbered.js';
+import type { Block } from '../../page.js';
 import type { Site } from '../../site.js';
 import { deployBadRelease, service } from './bad-release.js';
 
@@ -27,6 +28,13 @@ function nextCommandOf(output: string): string {
   return command;
 }
 
+/** The command exits with 1 if a healthy order is still on its way to the handler. */
+async function pasteBesideTraffic(site: Site, block: Block): Promise<void> {
+  for (const { code, output } of await site.paste(block, { mayFail: true })) {
+    assert.equal(code, output.includes('the workers have yet to handle') ? 1 : 0, output);
+  }
+}
+
 export const replacedQuotes: Drill = {
   title: 'wrong quotes are replaced once and get their approvals again, and a paused one after a repeat',
   sections: ['Replace workflows that have a wrong input'],
@@ -43,7 +51,8 @@ export const replacedQuotes: Drill = {
     await site.run('pulsework workflows pause quote high-paused');
     await site.deploy('fixed');
 
-    await site.pasteTwice(section.block(0));
+    await pasteBesideTraffic(site, section.block(0));
+    await pasteBesideTraffic(site, section.block(0));
     const [, replacement] = await site.paste(section.block(1), { mayFail: true });
     assert.match(replacement!.output, /Kept.*unfinished/s);
     await site.expectEffects({ 'high-waiting': ['save 1900', 'save 1000'], 'high-paused': ['save 1900'] });

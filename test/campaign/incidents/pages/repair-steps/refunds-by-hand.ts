@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import {
   CHECKOUT,
+  denyShipment,
   failShipments,
   letOrdersPass,
   openShop,
@@ -87,6 +88,10 @@ function earlyReturn(state: string, order: Omit<Order, 'id'>): Drill {
       await site.deploy('early-return');
       await site.pasteTwice(section.block(3), { mayFail: true });
       await shop.workflows.cancel('checkout', 'withdrawn');
+      if (section.says('[mark that step as failed]')) {
+        for (const id of order.shipment === undefined ? ['withdrawn'] : ['A-1', 'withdrawn'])
+          await denyShipment(site, id);
+      }
       await expectAtEnd(site, 'checkout', { 'A-1': RELEASED, withdrawn: REFUNDED });
 
       await site.run('pulsework workflows retry-all checkout --status failed --yes');

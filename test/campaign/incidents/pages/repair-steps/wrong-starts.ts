@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import {
   CHECKOUT,
+  denyShipment,
   failShipments,
   openShop,
   PAID,
@@ -113,7 +114,8 @@ export const troubledImport: Drill = {
     await site.deploy('fixed');
     repairBank();
     repairCourier();
-    await site.paste(retryStuck);
+    await site.paste(retryStuck, { mayFail: true });
+    if (section.says('[decide about that step]')) await denyShipment(site, 'held');
     await expectAtEnd(site, 'checkout', { held: REFUNDED, refunding: REFUNDED, blocked: REFUNDED });
     assert.equal(request!.code, 1);
     section.requireWarning('A blocked run makes the command exit with 1');
