@@ -340,6 +340,22 @@ describe('a retry that goes forward', () => {
     await expect(handle().retry()).rejects.toThrow('was cancelled, and a retry would revive it');
   });
 
+  it('needs `force` if a cancellation has dropped a held step', async () => {
+    const { shop, handle, statusAfter } = await startShipping((flow, each) =>
+      ship(flow, each, { onExhausted: 'hold' }),
+    );
+    expect(await statusAfter(minutes(15))).toBe('stuck');
+    await handle().cancel();
+    expect(await statusAfter(seconds(5))).toBe('stuck');
+    shop.silent.clear();
+
+    await expect(handle().retry()).rejects.toThrow('was cancelled, and a retry would revive it');
+
+    await handle().retry({ force: true });
+    expect(await statusAfter(minutes(1))).toBe('completed');
+    expect(shop.effects).toEqual(['charge', 'ship']);
+  });
+
   it('revives a cancelled order after a termination, and keeps the key', async () => {
     const { shop, handle, statusAfter } = await startShipping(ship);
     await statusAfter(minutes(15));

@@ -132,6 +132,8 @@ function stuckErrorsOf(journal: readonly JournalEntry[]): ReadonlyMap<number, Jo
     if (entry.kind === 'resumed') errors.clear();
     else if (entry.kind === 'stuck') errors.set(entry.at, entry.error);
     else if (entry.kind !== 'command' && 'at' in entry) errors.delete(entry.at);
+    // A stop drops a held step without an entry of its own. The question about that step takes its place.
+    else if (isCommandEntry(entry) && entry.question !== undefined) errors.delete(entry.question.about);
   }
   return errors;
 }
