@@ -87,7 +87,11 @@ const checkout = defineWorkflow({
     const payment = await flow.signal('paid', { timeoutMs: id.startsWith('hasty') ? seconds(45) : days(1) });
     if (payment === undefined) return flow.step('expire', () => call('expire', id));
     await flow.step('charge', () => callOnce('charge', id), { compensate: () => callOnce('refund', id) });
-    return flow.step('ship', ({ signal }) => callOnce('ship', id, signal), { redelivery: PATIENT });
+    // The ledger books nothing for a call that fails, so a cancellation need not ask about it.
+    return flow.step('ship', ({ signal }) => callOnce('ship', id, signal), {
+      redelivery: PATIENT,
+      onExhausted: 'fail',
+    });
   },
 });
 

@@ -43,7 +43,8 @@ async function startMissingTicks(site: Site): Promise<string[]> {
 }
 
 export const storesDown: Drill = {
-  title: 'after a crash of the database, the calls made meanwhile take effect, and each missed tick is found',
+  title:
+    'after a crash of the database, a queued start and the repeated calls take effect, and each missed tick is found',
   sections: [DOWN, AFTER],
   service,
   owns: ['database'],
@@ -63,10 +64,12 @@ export const storesDown: Drill = {
     assert.notEqual(workflows!.code, 0);
     await site.publishIds('bills', ['bill']);
     await client.start('checkout', { id: 'direct', input: 'direct' });
-    await client.signal('checkout', 'direct', 'paid', 'direct');
-    await client.cancel('checkout', 'cancelled');
+    const pay = () => client.signal('checkout', 'direct', 'paid', 'direct', { eventId: 'payment' });
+    const cancel = () => client.cancel('checkout', 'cancelled', { eventId: 'cancellation' });
+    await Promise.all([pay, cancel].map((call) => assert.rejects(call, { code: 'STORE_UNREACHABLE' })));
     await outage;
     await database.recover();
+    if (site.section(DOWN).says('repeat it with the same `eventId`')) await Promise.all([pay(), cancel()]);
     const reportsBefore = reports().length;
 
     await site.paste(site.section(AFTER).block(0));
