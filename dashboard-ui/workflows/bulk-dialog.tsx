@@ -21,9 +21,9 @@ const TEXTS = {
   },
   retry: {
     verb: 'Retry',
-    none: 'Only failed workflows and waiting rollbacks are retried, unless you choose the status cancelled or terminated.',
+    none: 'Only failed workflows and waiting sagas are retried, unless you choose the status cancelled or terminated.',
     effect:
-      'Failed and compensated steps run again. A step that may have had its effect keeps its idempotency key, and a waiting rollback goes forward.',
+      'Failed and compensated steps run again. A step that may have had its effect keeps its idempotency key, and a waiting saga goes forward.',
     done: 'Retry requested for',
   },
   'retry-now': {

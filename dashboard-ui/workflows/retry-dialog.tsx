@@ -67,7 +67,7 @@ function RetryDialog({ workflow, row, onClose }: Props & { readonly onClose: () 
       )}
       {request.from !== '' && (
         <p>
-          The earlier work of a step that runs again is never undone. A later rollback refunds only the new payment.
+          The earlier work of a step that runs again is never undone. A later compensation refunds only the new payment.
         </p>
       )}
       {request.from !== '' && <ForceField force={force} onChange={setForce} />}

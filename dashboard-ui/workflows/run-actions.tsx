@@ -158,7 +158,7 @@ function describeCancellation({ status, stuck }: WorkflowView): string {
   }
   return stuck?.steps.every(({ kind }) => kind === 'held-step')
     ? 'The workflow cancels its children and compensates its completed steps. If a held step has a compensation, the workflow first waits for your answer about that step.'
-    : 'The workflow is stuck in a rollback, and compensates nothing more until you answer its question.';
+    : 'The workflow is stuck in its compensation, and compensates nothing more until you answer its question.';
 }
 
 /** The starts that a cancellation or termination withdraws. */

@@ -83,7 +83,7 @@ function PendingRequests({ workflow }: Props): VNode {
     <>
       {cancellation === 'unread' && (
         <Notice tone="info" title="A cancellation is pending">
-          It waits until {cancellationWait ?? 'the workflow reads it. A rollback that has begun finishes first'}.
+          It waits until {cancellationWait ?? 'the workflow reads it. Compensation that has begun finishes first'}.
         </Notice>
       )}
       {cancellation === 'read' && (

@@ -13,7 +13,7 @@ import { RetryAction } from './retry-dialog.js';
 
 const QUESTION_BY_KIND: Readonly<Record<StuckStepSummary['kind'], string>> = {
   'held-step': 'Did it have its effect?',
-  'unknown-effect': 'Did it have its effect? The rollback waits for your answer.',
+  'unknown-effect': 'Did it have its effect? The saga waits for your answer.',
   'completed-child': 'Nothing undoes its work. Has somebody undone it by hand?',
   'failed-compensation': 'Has somebody done its work by hand?',
 };

@@ -87,7 +87,7 @@ function isUndeclared(step: SeenStep): boolean {
 }
 
 function describeUndeclared(steps: ReadonlySet<string>): string {
-  return `these steps do not say what a rollback does with them: ${[...steps].join(', ')}. Give each a "compensate": a function, 'unnecessary' or 'impossible'`;
+  return `these steps do not say how they are compensated: ${[...steps].join(', ')}. Give each a "compensate": a function, 'unnecessary' or 'impossible'`;
 }
 
 /**

@@ -1,5 +1,5 @@
 // Refuses a cancellation that comes too late. That is any cancellation past the point of no return, and the first one of
-// a run that has timed out, until its rollback begins. The code of such a run may be in a cleanup whose wait precedes a
+// a run that has timed out, until its compensations begin. The code of such a run may be in a cleanup whose wait precedes a
 // refund, or may have caught the timeout in order to continue. Only the sender can know which.
 import { withSubcode } from '../../core/base/error-subcodes.js';
 import { ignoreDamagedOrUnreadable } from '../../core/formats/damaged-data.js';

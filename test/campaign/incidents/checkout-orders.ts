@@ -45,7 +45,7 @@ export async function untilAll(site: Site, ids: readonly string[], status: strin
 export async function denyShipment(site: Site, id: string): Promise<void> {
   await site.until(`the question of ${id}`, async () => {
     const timeline = await site.run(`pulsework workflows show checkout ${id}`);
-    return timeline.includes('The rollback waits for the answer');
+    return timeline.includes('The saga waits for the answer');
   });
   await site.paste(site.section('Decide about a step whose effect is unknown').block(1), { names: { 'A-1': id } });
 }

@@ -175,7 +175,7 @@ describe('`retry` of a waiting rollback', () => {
   it('rejects a retry of the failed child alone, which would ship again under a new key', async () => {
     const { fleet, run, settle, stateOf } = await withOrders('silent', 'nested');
     const childId = await childIdOf(fleet.workflows);
-    const remedy = 'the rollback of "order" "nested" waits for it; retry that workflow instead';
+    const remedy = 'the compensation of "order" "nested" waits for it; retry that workflow instead';
 
     await expect(fleet.workflows.handle('part', childId).retry()).rejects.toThrow(remedy);
     expect((await run(`retry part ${childId} --dry-run`)).stderr).toContain(remedy);

@@ -52,7 +52,7 @@ it('a stuck run has its answers and their consequences, and no page has a comman
     await page.getByText('connection refused').first().waitFor({ state: 'attached' });
     expect(await page.content(), path).not.toContain('pulsework workflows');
     if (path !== '/workflows/checkout/A') continue;
-    await page.getByText('The step then fails, and a rollback undoes the earlier steps.').waitFor();
+    await page.getByText('The step then fails, and the saga undoes the earlier steps.').waitFor();
     await expectAccessible(page);
     await screenshots(page, 'held-step');
   }

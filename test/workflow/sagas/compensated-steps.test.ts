@@ -148,7 +148,7 @@ describe('lost answers', () => {
       `Did step "charge" have its effect? Ask its provider about the idempotency key ${shop.keyOf('charge')}. ` +
       'Try again: run "pulsework workflows retry order A". The step then runs again with the same key. ' +
       'It had no effect: run "pulsework workflows mark-failed order A 1". ' +
-      'The step then fails, and a rollback undoes the earlier steps.';
+      'The step then fails, and the saga undoes the earlier steps.';
     expect(shop.callsOf('charge')).toBe(16);
     expect(await question()).toBe(`connection reset. ${text}`);
     expect(JSON.stringify(fleet.logs)).toContain(`"idempotencyKey":"${shop.keyOf('charge')}"`);
@@ -168,7 +168,7 @@ describe('lost answers', () => {
     expect(shop.effects).toEqual(['reserve', 'charge', 'undo charge', 'undo reserve']);
   });
 
-  it('`markFailed` fails the step once, and the rollback continues', async () => {
+  it('`markFailed` fails the step once, and the saga continues', async () => {
     const { shop, fleet, handle, statusAfter, replay } = await heldOrder();
     await expect(fleet.workflows.markDone('order', 'A', 'charge')).rejects.toThrow('is held at "charge"');
 

@@ -195,7 +195,7 @@ describe('during the call', () => {
     return { store, hooks };
   }
 
-  it('a resume arrives: it is refused, and the rollback continues at once, without the refund', async () => {
+  it('a resume arrives: it is refused, and the saga continues at once, without the refund', async () => {
     const { store, hooks } = hookedStore();
     const { ledger, handle, markDone, statusSoon } = await withStuckOrder('plain', store);
     hooks.after = () => expect(handle.resume()).rejects.toThrow('is being changed by another process');

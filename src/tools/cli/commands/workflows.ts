@@ -179,7 +179,7 @@ function addRepairCommands(group: Command, cli: Cli): void {
       destructive: true,
     })
     .option('--dry-run', 'check the retry, name the work that would run again, and change nothing')
-    .option('--force', 'keep a cancelled order whose rollback waits; with --from: pass an unfinished compensation')
+    .option('--force', 'keep a cancelled order whose saga waits; with --from: pass an unfinished compensation')
     .option('--fork <id>', 'start a copy with this id and leave the original unchanged')
     .option('--with-signals', 'give the fork the signals that the original received after --from');
   addWaitOptions(addRerunOptions(retryCommand)).action((name: string, id: string, flags: Flags) =>

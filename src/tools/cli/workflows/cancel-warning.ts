@@ -26,7 +26,7 @@ export function describeSecondCancellation(alreadyCancelled: readonly WorkflowKe
   return [
     force
       ? `warning: already cancelled or timed out: ${ids}. A forced cancellation can abort the cleanup in a catch or finally block, including a refund.`
-      : `Already cancelled or timed out: ${ids}. The cleanup continues. A run that has timed out rejects a cancellation until its rollback begins. If the code has swallowed the cancellation or the timeout, pass --force.`,
+      : `Already cancelled or timed out: ${ids}. The cleanup continues. A run that has timed out rejects a cancellation until its compensations begin. If the code has swallowed the cancellation or the timeout, pass --force.`,
   ];
 }
 

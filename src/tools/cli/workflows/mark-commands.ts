@@ -21,7 +21,7 @@ interface Flags extends BulkFlags {
 
 const WORDING_BY_MARK = {
   done: {
-    description: 'Record that you have undone a stuck step or child, and let the rollback go on.',
+    description: 'Record that you have undone a stuck step or child, and let the saga go on.',
     example: 'charge',
   },
   failed: { description: 'Record that a stuck step had no effect.', example: 'ship' },

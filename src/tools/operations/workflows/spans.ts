@@ -166,7 +166,7 @@ class SpanBuilder {
     if (awaits === 'token') return;
     if (entry.question !== undefined) {
       this.#subjectByQuestion.set(at, name);
-      return this.#addEvent(`rollback waits at ${name}`, atMs);
+      return this.#addEvent(`saga waits at ${name}`, atMs);
     }
     const kind = awaits === 'condition' || awaits === 'callback' ? awaits : command;
     const state = kind === 'child' ? 'running' : 'waiting';

@@ -80,7 +80,7 @@ function findProblemOfOtherRun({ record }: WorkflowSnapshot, { from, force }: Re
   const { status } = record;
   if (!hasEnded(status) || status === 'completed') return describeWrongStatus(status);
   if (force !== true || from !== undefined || isEndedForRetry(record)) return undefined;
-  return `has ended (${status}), so "force" has no order to keep; somebody may have answered its question, and a retry without "force" repeats what its rollback has undone`;
+  return `has ended (${status}), so "force" has no order to keep; somebody may have answered its question, and a retry without "force" repeats what its compensations have undone`;
 }
 
 function findProblemOfStuckRun(run: WorkflowSnapshot, options: RetryOptions): string | undefined {
@@ -95,7 +95,7 @@ function findProblemOfStuckRun(run: WorkflowSnapshot, options: RetryOptions): st
     return 'is stuck, and cannot go forward because it has begun to undo its steps; mark its step as failed or done';
   }
   return kinds.has('completed-child')
-    ? `is stuck in its rollback at a child; ${COMPLETED_CHILD_REMEDY}`
+    ? `is stuck in its compensation at a child; ${COMPLETED_CHILD_REMEDY}`
     : describeWrongStatus('stuck');
 }
 

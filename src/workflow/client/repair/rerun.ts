@@ -45,7 +45,7 @@ export interface RetryWorkflowOptions {
    */
   readonly keepFinished?: boolean | undefined;
   /**
-   * On a cancelled run whose rollback waits for an answer, this keeps the order: the run goes forward, and nothing is
+   * On a cancelled run whose compensation waits for an answer, this keeps the order: the run goes forward, and nothing is
    * undone. With `from`, it confirms that you have finished each interrupted compensation by hand.
    * @default false
    */

@@ -105,7 +105,7 @@ export async function awaitVerdict(host: ClientHost, { record, questions }: Reop
     if (isAnswered) return;
     throw wrongStateError(
       key,
-      'is still stuck, because the deployed code does not answer the question of its rollback; read the question with "workflows show", and answer it',
+      'is still stuck, because the deployed code does not answer the question of its saga; read the question with "workflows show", and answer it',
     );
   });
   // A test that awaits the call cannot advance its clock, so no worker would run.

@@ -18,7 +18,7 @@ export async function requireNoWaitingAncestor(
   if (ancestor === undefined) return;
   throw wrongStateError(
     { name: record.name, id: record.id },
-    `has a step that may have had its effect, and the rollback of ${describeKey(ancestor)} waits for it; retry that workflow instead, or answer its question first`,
+    `has a step that may have had its effect, and the compensation of ${describeKey(ancestor)} waits for it; retry that workflow instead, or answer its question first`,
   );
 }
 
@@ -32,7 +32,7 @@ export async function requireNoAwaitingParent(host: ClientHost, child: WorkflowR
   if (!isAwaited) return;
   throw wrongStateError(
     { name: child.name, id: child.id },
-    `was cancelled, and the rollback of its parent ${describeKey({ name, id })} could still undo it; to keep the order, terminate the parent with its children, and retry the parent`,
+    `was cancelled, and the compensation of its parent ${describeKey({ name, id })} could still undo it; to keep the order, terminate the parent with its children, and retry the parent`,
   );
 }
 

@@ -11,7 +11,7 @@ export interface StuckAnswer {
   readonly consequence: string;
 }
 
-const ROLLBACK_GOES_ON = 'The rollback then undoes the earlier steps, such as a payment.';
+const COMPENSATION_GOES_ON = 'The saga then undoes the earlier steps, such as a payment.';
 
 const ANSWERS_BY_KIND: Readonly<Record<StuckStep['kind'], readonly StuckAnswer[]>> = {
   'held-step': [
@@ -19,24 +19,24 @@ const ANSWERS_BY_KIND: Readonly<Record<StuckStep['kind'], readonly StuckAnswer[]
     {
       action: 'mark-failed',
       label: 'It had no effect',
-      consequence: 'The step then fails, and a rollback undoes the earlier steps.',
+      consequence: 'The step then fails, and the saga undoes the earlier steps.',
     },
   ],
   'unknown-effect': [
-    { action: 'mark-failed', label: 'It had no effect', consequence: ROLLBACK_GOES_ON },
-    { action: 'mark-done', label: 'It had, and I have undone it', consequence: ROLLBACK_GOES_ON },
+    { action: 'mark-failed', label: 'It had no effect', consequence: COMPENSATION_GOES_ON },
+    { action: 'mark-done', label: 'It had, and I have undone it', consequence: COMPENSATION_GOES_ON },
   ],
   'completed-child': [
-    { action: 'mark-done', label: 'I have undone it', consequence: ROLLBACK_GOES_ON },
+    { action: 'mark-done', label: 'I have undone it', consequence: COMPENSATION_GOES_ON },
     {
       action: 'resume',
       label: 'I have deployed a "compensate" for it',
-      consequence: 'The rollback then follows that option.',
+      consequence: 'The saga then follows that option.',
     },
   ],
   'failed-compensation': [
     { action: 'retry', label: 'Try again', consequence: 'The compensation then runs again with the same key.' },
-    { action: 'mark-done', label: 'I have undone it', consequence: ROLLBACK_GOES_ON },
+    { action: 'mark-done', label: 'I have undone it', consequence: COMPENSATION_GOES_ON },
   ],
 };
 

@@ -15,9 +15,9 @@ import { commandsWithUnansweredRequest } from './unanswered-requests.js';
 export type StuckKind =
   /** A step has no result, and holds the run. */
   | 'held-step'
-  /** The rollback waits at a step that may have had its effect, and that nothing undoes. */
+  /** The saga waits at a step that may have had its effect, and that nothing undoes. */
   | 'unknown-effect'
-  /** The rollback waits at a child whose work nothing undoes. */
+  /** The saga waits at a child whose work nothing undoes. */
   | 'completed-child'
   | 'failed-compensation';
 

@@ -39,12 +39,12 @@ export function questionOf(step: StuckStep): string {
     }
     case 'unknown-effect': {
       const { otherCount = 0, hasFinished = false } = step.effect ?? {};
-      const state = hasFinished ? 'It has finished, and the rollback' : 'The rollback';
+      const state = hasFinished ? 'It has finished, and the saga' : 'The saga';
       const others = otherCount === 0 ? '' : ` The same holds for ${otherCount} more of the child's steps.`;
       return `Did ${subject} have its effect? ${state} waits for the answer.${others}`;
     }
     case 'completed-child':
-      return `Has the work of ${subject} been undone? The rollback waits, because it cannot run that child's compensations.`;
+      return `Has the work of ${subject} been undone? The saga waits, because it cannot run that child's compensations.`;
     case 'failed-compensation':
       return `Has ${subject} been undone? Its compensation has failed.`;
   }

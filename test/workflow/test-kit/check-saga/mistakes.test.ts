@@ -107,7 +107,7 @@ describe('checkSaga by itself', () => {
       ],
     }));
 
-    expect(failure).toMatch(/^checkSaga: these steps do not say what a rollback does with them: ship of order\. /);
+    expect(failure).toMatch(/^checkSaga: these steps do not say how they are compensated: ship of order\. /);
   });
 
   it.each([

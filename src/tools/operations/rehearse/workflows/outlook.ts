@@ -117,7 +117,7 @@ export async function lookAhead(usage: VersionUsage, sample: RunSample, context:
     findings.push({
       check,
       status: 'info',
-      message: `${workflow} is a saga, but these steps do not say what a rollback does with them: ${displayText(undeclared.join(', '), redact)}`,
+      message: `${workflow} is a saga, but these steps do not say how they are compensated: ${displayText(undeclared.join(', '), redact)}`,
       fix: `give each a "compensate": a function, 'unnecessary' or 'impossible'`,
     });
   }

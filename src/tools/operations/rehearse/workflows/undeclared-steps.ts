@@ -1,4 +1,4 @@
-// Lists the steps of a saga that do not say what a rollback does with them.
+// Lists the steps of a saga that do not say how they are compensated.
 import { isStep } from '../../../../workflow/execution/commands/step.js';
 import type { Execution } from '../../../../workflow/execution/execution.js';
 
