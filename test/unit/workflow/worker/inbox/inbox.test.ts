@@ -45,6 +45,21 @@ const withStart = (eventId: string, start = START) =>
   createSignalWithStartEvent({ kind: 'signal', eventId, name: 'go', start });
 const adding: Code = (flow) => (flow.onUpdate('add', ignore), flow.signal('go'));
 
+it('an inbox has a kind of event until the last one is taken', async () => {
+  const execution = await begun((flow) => flow.signal('go'));
+  const inbox = inboxOf(execution.record, [signal('go'), PAUSE, signal('go'), PAUSE]);
+  const takeSignal = () => inbox.takeNextApplicable(execution, at(0), ({ kind }) => kind === 'signal');
+  expect(inbox.has('cancel')).toBe(false);
+
+  expect(inbox.removeAll('pause')).toEqual([2, 4]);
+  expect(inbox.has('pause')).toBe(false);
+  await takeSignal();
+  expect(inbox.has('signal')).toBe(true);
+  expect(inbox.has('signal', 3)).toBe(false);
+  await takeSignal();
+  expect(inbox.has('signal')).toBe(false);
+});
+
 describe('while a retry receives its kept results', () => {
   it.each([
     ['a signal', signal('go')],
