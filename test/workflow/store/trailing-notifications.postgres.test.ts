@@ -17,6 +17,8 @@ import { releasedPackage } from '../../support/workflow/released-package.js';
 
 const JOB = { version: 1, input: null, seed: 's', attributes: {} };
 const END = { change: { status: 'completed', result: 1 } } as const;
+/** Too long for a pipeline, so its start takes a round trip each for the locks, the statement and the commit. */
+const LARGE_INPUT = 'x'.repeat(50_000);
 const keyOf = (id: string) => ({ name: 'job', id });
 
 async function open(store: WorkflowStore): Promise<WorkflowStore> {
@@ -58,9 +60,9 @@ async function connect(postgres: PostgresPlace, options: pg.PoolConfig = {}) {
     await store.get(keyOf('none'));
     return takeCount() - 1;
   };
-  const startAndWake = async (id: string): Promise<void> => {
+  const startAndWake = async (id: string, input: string | null = null): Promise<void> => {
     const stopExpecting = channel.expectStart(keyOf(id));
-    await store.start(keyOf(id), JOB, 0);
+    await store.start(keyOf(id), { ...JOB, input }, 0);
     await wake(id).finally(stopExpecting);
   };
   const lease = async (id: string, nowMs = 0) => {
@@ -68,6 +70,17 @@ async function connect(postgres: PostgresPlace, options: pg.PoolConfig = {}) {
     return (await store.acquire(keyOf(id), { owner: `at ${nowMs}`, nowMs, leaseMs: 1_000 }))!;
   };
   return { store, pool, woken, roundTripsOf, startAndWake, lease };
+}
+
+/** Wraps the only client of the pool. */
+async function sendOnlySqlText(pool: pg.Pool): Promise<void> {
+  const client = await pool.connect();
+  const query = client.query.bind(client);
+  Object.assign(client, {
+    query: (given: string | { text: string }, values: unknown[]) =>
+      query(typeof given === 'string' ? given : given.text, values),
+  });
+  client.release();
 }
 
 async function expectRoundTrips(connected: Awaited<ReturnType<typeof connect>>, ended: string[], counts: number[]) {
@@ -112,16 +125,28 @@ test('a wrapper that sends only SQL text stores an end once, and reports it', as
   const { store, pool, lease } = await connect(postgres);
   const ended = await listenForEnds(postgres);
   const write = createWorkflowWrite(await lease('a'), END);
-  const client = await pool.connect();
-  const query = client.query.bind(client);
-  Object.assign(client, {
-    query: (given: string | { text: string }, values: unknown[]) =>
-      query(typeof given === 'string' ? given : given.text, values),
-  });
-  client.release();
+  await sendOnlySqlText(pool);
 
   expect(await store.write(keyOf('a'), write)).toMatchObject({ writeVersion: write.expectedVersion + 1 });
   await eventually(() => ended).toEqual(['a']);
+});
+
+test('a start with a large input wakes its worker in the round trip of its commit', async ({ postgres }) => {
+  const { store, woken, roundTripsOf, startAndWake } = await connect(postgres);
+
+  expect(await roundTripsOf(() => startAndWake('a', LARGE_INPUT))).toBe(3);
+  await eventually(() => woken.filter((id) => id !== 'probe')).toEqual(['a']);
+  expect(await store.get(keyOf('a'))).toMatchObject({ input: LARGE_INPUT });
+});
+
+test('a wrapper that sends only SQL text stores a large start, and wakes its worker', async ({ postgres }) => {
+  const { store, pool, woken, startAndWake } = await connect(postgres);
+  await sendOnlySqlText(pool);
+
+  await startAndWake('a', LARGE_INPUT);
+
+  await eventually(() => woken.filter((id) => id !== 'probe')).toEqual(['a']);
+  expect(await store.get(keyOf('a'))).toMatchObject({ input: LARGE_INPUT });
 });
 
 test('a write that has lost its lease reports no end, and does not silence the next report', async ({ postgres }) => {

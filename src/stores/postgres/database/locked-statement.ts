@@ -48,6 +48,7 @@ export function runLocked(
   return connection.transaction(
     () => (isPrepared ? prepared.query(connection, text, values) : connection.query(text, values)),
     beginWithLocksSql(schema, lockNames, changed.map((setting) => `SET LOCAL ${setting};`).join(' ')),
+    () => prepared.commit(connection, statement.notification),
   );
 }
 

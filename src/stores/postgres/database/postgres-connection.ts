@@ -211,11 +211,15 @@ export class PostgresConnection implements PostgresQuerier {
   }
 
   /** @param begin `BEGIN_SHORT_TRANSACTION_SQL`, optionally followed by more statements */
-  async transaction<T>(act: () => Promise<T>, begin: string = BEGIN_SHORT_TRANSACTION_SQL): Promise<T> {
+  async transaction<T>(
+    act: () => Promise<T>,
+    begin: string = BEGIN_SHORT_TRANSACTION_SQL,
+    commit: () => Promise<void> = () => this.commit(),
+  ): Promise<T> {
     try {
       await this.query(begin);
       const result = await act();
-      await this.commit();
+      await commit();
       return result;
     } catch (error) {
       await this.rollback();

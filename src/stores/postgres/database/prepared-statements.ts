@@ -140,6 +140,16 @@ export class PreparedStatements {
     }
   }
 
+  /** Commits a short transaction that was not pipelined, if possible in one round trip with its notification. */
+  async commit(connection: PostgresConnection, notification: TrailingNotification | undefined): Promise<void> {
+    // A wrapper that sends only SQL text would commit without an error, and lose the notification.
+    if (notification === undefined || !this.#isEnabled || !this.canPipelineDirectly(connection, notification.values)) {
+      return connection.commit();
+    }
+    const commit = this.#named(COMMIT);
+    await runPipeline(connection, [commit], commit, { trailer: this.#toTrailer(notification) });
+  }
+
   /**
    * Runs statements in one round trip, and leaves their transaction open. Requires `canPipeline`. Their plans are never
    * renewed, so none of them may search a table.
