@@ -14,7 +14,9 @@ type Checkout = (flow: ExtendedFlow, id: string) => Promise<unknown>;
 const releaseOf = (run: Checkout) => running(defineWorkflow({ name: 'checkout', version: 1, input: z.string(), run }));
 
 function fixOf(shop: object) {
-  const sample = loadRecipe('repair-workflows', 'refunded-by-hand.ts', { shop }) as { Checkout: new () => object };
+  const sample = loadRecipe('repair-workflows', 'refunded-by-hand.ts', { shop }) as {
+    Checkout: new () => { run: Checkout };
+  };
   return running(sample.Checkout);
 }
 

@@ -89,8 +89,8 @@ function earlyReturn(state: string, order: Omit<Order, 'id'>): Drill {
       await site.pasteTwice(section.block(3), { mayFail: true });
       await shop.workflows.cancel('checkout', 'withdrawn');
       if (section.says('[mark that step as failed]')) {
-        for (const id of order.shipment === undefined ? ['withdrawn'] : ['A-1', 'withdrawn'])
-          await denyShipment(site, id);
+        if (order.shipment !== undefined) await denyShipment(site, 'A-1');
+        await denyShipment(site, 'withdrawn');
       }
       await expectAtEnd(site, 'checkout', { 'A-1': RELEASED, withdrawn: REFUNDED });
 

@@ -76,9 +76,9 @@ export const givenUpAfterFailure: Drill = {
 
     const advice = /To give up on [^`]*`([^`]+)`/.exec(section.prose)?.[1];
     assert(advice, 'the section does not say how to give up');
+    const hopeless = shop.workflows.handle('checkout', 'hopeless');
     for (let round = 1; round <= 2; round++) {
-      if (advice === 'cancel({ force: true })')
-        await shop.workflows.handle('checkout', 'hopeless').cancel({ force: true });
+      if (advice === 'cancel({ force: true })') await hopeless.cancel({ force: true });
       else await site.run(`${advice.replace('ingest', 'checkout')} --yes`, { mayFail: true });
     }
 
