@@ -17,7 +17,9 @@ function escaped(text: string): string {
 }
 
 it('no file names the host of a package registry', () => {
-  expect(placesOf(/registry\.[a-z0-9-]+\.[a-z]{2,}|npm(mirror|pkg)\.\w+|artifactor[y]|\/repository\/npm/i)).toEqual([]);
+  expect(
+    placesOf(/registry\.(?!test\.ts\b)[a-z0-9-]+\.[a-z]{2,}|npm(mirror|pkg)\.\w+|artifactor[y]|\/repository\/npm/i),
+  ).toEqual([]);
 });
 
 it('the lock file contains no download URLs', () => {
