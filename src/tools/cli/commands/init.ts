@@ -221,6 +221,6 @@ function pulseworkDependencySpecifier(program: string): string {
   const { dependencies, devDependencies } = at < 0 ? {} : readManifest(installer);
   const source = { ...devDependencies, ...dependencies }['pulsework'];
   if (source !== undefined) return source.replace(/(?<=^file:).*/, (path) => resolve(installer, path));
-  const build = resolve(program, '../../..');
-  return `file:${basename(build) === 'dist' ? dirname(build) : build}`;
+  // The program is `dist/src/cli/bin.js` or `src/tools/cli/bin.ts`.
+  return `file:${resolve(program, '../../../..')}`;
 }
