@@ -49,7 +49,7 @@ async function summarizeStuckSteps({ records }: ClientHost, record: WorkflowReco
   if (record.status !== 'stuck') return '';
   const outline = await records.quiet.runs.readOutline({ name: record.name, id: record.id });
   if (outline === undefined) return '';
-  const positions = stuckCommandNumbersOf(outline.journal);
+  const positions = stuckCommandNumbersOf(outline);
   const entries = outline.journal.filter(
     (entry) => entry.kind === 'resumed' || ('at' in entry && positions.has(entry.at)),
   );

@@ -55,7 +55,7 @@ export async function checkResume(host: ClientHost, { name, id, status }: Workfl
   if (status !== 'running') return;
   const run = await runs.readOutline(key);
   if (run !== undefined && hasUnreadResume(run)) throw alreadyResumedError(key);
-  if (!hasStuckCommand(run?.journal ?? [])) throw wrongStateError(key, 'is running, and needs no resume');
+  if (run === undefined || !hasStuckCommand(run)) throw wrongStateError(key, 'is running, and needs no resume');
 }
 
 /** Gives the held steps and the failed compensations of the run new attempts. @throws WorkflowError ILLEGAL_STATE */

@@ -2,7 +2,6 @@
 import {
   isCommandEntry,
   type CommandEntry,
-  type JournalEntry,
   type JournalError,
   type LateResult,
   type UnknownEffect,
@@ -65,20 +64,20 @@ export function canTryAgain({ kind }: Pick<StuckStep, 'kind'>): boolean {
 }
 
 /** A run whose other branches are at work has the status `running`, although one of its steps is held. */
-export function hasStuckCommand(journal: readonly JournalEntry[]): boolean {
-  return stuckErrorsOf(journal).size > 0;
+export function hasStuckCommand(run: Run): boolean {
+  return stuckErrorsOf(run).size > 0;
 }
 
 /** Unlike `stuckStepsOf`, this also accepts a journal whose values are still encoded. */
-export function stuckCommandNumbersOf(journal: readonly JournalEntry[]): ReadonlySet<number> {
-  return new Set(stuckErrorsOf(journal).keys());
+export function stuckCommandNumbersOf(run: Run): ReadonlySet<number> {
+  return new Set(stuckErrorsOf(run).keys());
 }
 
 /** Returns nothing unless the run is stuck. */
 export function stuckStepsOf(run: Run): readonly StuckStep[] {
   const { record, journal } = run;
   if (record.status !== 'stuck') return [];
-  const errors = stuckErrorsOf(journal);
+  const errors = stuckErrorsOf(run);
   const commands = journal.filter(isCommandEntry);
   const unanswered = new Set(commandsWithUnansweredRequest(journal));
   const lateResults = new Map(journal.flatMap((entry) => ('late' in entry ? [[entry.at, entry.late] as const] : [])));
@@ -126,16 +125,27 @@ export function toStuckStep(
 }
 
 /** Returns the error of each command that waits for an operator, by command number. */
-function stuckErrorsOf(journal: readonly JournalEntry[]): ReadonlyMap<number, JournalError> {
+function stuckErrorsOf({ record, journal }: Run): ReadonlyMap<number, JournalError> {
   const errors = new Map<number, JournalError>();
   for (const entry of journal) {
     if (entry.kind === 'resumed') errors.clear();
     else if (entry.kind === 'stuck') errors.set(entry.at, entry.error);
     else if (entry.kind !== 'command' && 'at' in entry) errors.delete(entry.at);
-    // A stop drops a held step without an entry of its own. The question about that step takes its place.
-    else if (isCommandEntry(entry) && entry.question !== undefined) errors.delete(entry.question.about);
   }
+  for (const at of closedStepsOf({ record, journal })) errors.delete(at);
   return errors;
+}
+
+/**
+ * A stop drops a held step without an entry of its own. The record then no longer waits for a step of that name. If another
+ * step has the same name, only a question about the dropped step shows that it is closed.
+ */
+function closedStepsOf({ record, journal }: Run): readonly number[] {
+  const awaitedNames = new Set(record.waits.filter(({ command }) => command === 'step').map(({ name }) => name));
+  return journal.filter(isCommandEntry).flatMap(({ at, command, name, question }) => {
+    if (question !== undefined) return question.about;
+    return command === 'step' && !awaitedNames.has(name) ? at : [];
+  });
 }
 
 /** A compensation or question goes by the number of its step, unless an old journal lacks that. */

@@ -1,0 +1,56 @@
+// A stop drops a held step without a journal entry. That step no longer waits for an operator.
+import { hours, minutes } from 'pulsework';
+import type { ExtendedFlow } from 'pulsework/workflow';
+import { expect, it } from 'vitest';
+import { stuckStepsOf } from '../../../src/workflow/storage/runs/stuck-commands.js';
+import { Shop, startOrder, workflow } from './saga-kit.js';
+
+const HOLDS = { redelivery: { maxDeliveries: 1 }, onExhausted: 'hold', compensate: 'unnecessary' } as const;
+
+async function start(body: (flow: ExtendedFlow, shop: Shop) => Promise<unknown>) {
+  const shop = new Shop();
+  shop.silent.add('mail').add('text');
+  const order = await startOrder(workflow('order', (flow) => body(flow, shop)));
+  const stuckNames = async () => stuckStepsOf(await order.handle().history()).map(({ stepName }) => stepName);
+  return { shop, stuckNames, ...order };
+}
+
+function mailWithDeadline(flow: ExtendedFlow, shop: Shop): Promise<unknown> {
+  const mail = () => flow.step('mail', shop.call('mail'), HOLDS);
+  return flow.scope('notify', mail, { timeoutMs: minutes(1) }).catch(() => undefined);
+}
+
+it('a step that a cancellation has dropped cannot be marked beside a failed compensation', async () => {
+  const { shop, fleet, handle, statusAfter, stuckNames } = await start(async (flow, each) => {
+    await each.book(flow, 'charge');
+    await flow.step('mail', each.call('mail'), HOLDS);
+  });
+  expect(await stuckNames()).toEqual(['mail']);
+  shop.declining.add('undo charge');
+
+  await handle().cancel();
+
+  expect(await statusAfter(minutes(1))).toBe('stuck');
+  expect(await stuckNames()).toEqual(['charge']);
+  await expect(fleet.workflows.markFailed('order', 'A', 'mail')).rejects.toThrow('has no stuck step "mail"');
+});
+
+it("a step that a scope's deadline has dropped is not listed beside a later held step", async () => {
+  const { statusAfter, stuckNames } = await start(async (flow, shop) => {
+    await mailWithDeadline(flow, shop);
+    await flow.step('text', shop.call('text'), HOLDS);
+  });
+
+  expect(await statusAfter(minutes(2))).toBe('stuck');
+  expect(await stuckNames()).toEqual(['text']);
+});
+
+it('a run that has gone on without its held step needs no resume', async () => {
+  const { handle, statusAfter } = await start(async (flow, shop) => {
+    await mailWithDeadline(flow, shop);
+    await flow.sleep('cool-off', hours(1));
+  });
+
+  expect(await statusAfter(minutes(2))).toBe('running');
+  await expect(handle().resume()).rejects.toThrow('is running, and needs no resume');
+});
