@@ -81,6 +81,11 @@ export function findDeclaredTopic({ plans, topics }: ApplicationPlan, name: stri
   return byName ?? byPattern[0];
 }
 
+/** Whether a table of the application reads the topic or partition. @param name a full name. */
+export function hasTable({ tables }: ApplicationPlan, name: string): boolean {
+  return tables.some((table) => withoutPartition(table.topic) === withoutPartition(name));
+}
+
 function declaredTopicsOf({ source, codec, payload, options }: HandlerDefinition): Topic<never>[] {
   const sources: unknown[] = [typeof source === 'string' ? topic(source, { codec, payload }) : source].flat();
   return [...(options.publishes ?? []), ...sources.filter(isTopic)];

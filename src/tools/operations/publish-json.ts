@@ -34,6 +34,8 @@ export interface PublishJsonOptions {
   readonly declaration?: Topic<never> | undefined;
   /** The config's handlers, whose subscriptions are created first. @internal */
   readonly handlerPlans?: readonly HandlerPlan[] | undefined;
+  /** Whether a table of the config reads the topic. @internal */
+  readonly hasTable?: boolean | undefined;
   /** Whether to run the validator of `declaration`. @default true */
   readonly validate?: boolean | undefined;
   /** The key of every message. */
@@ -148,6 +150,7 @@ const PUBLISH_JSON_OPTIONS = {
   input: option.checkedSeparately({ required: 'a stream of bytes' }),
   declaration: option.checkedSeparately(),
   handlerPlans: option.checkedSeparately(),
+  hasTable: option.checkedSeparately(),
   validate: option.checkedSeparately(),
   key: option.checkedSeparately(),
   keyField: option.checkedSeparately(),
@@ -184,7 +187,7 @@ async function encodeRecord(
       throw new TypeError('this schema takes the key from the payload');
     }
     const message = { ...encoded, key: encoded.key ?? key, properties: copyProperties(options.properties) };
-    if (declaration?.tombstones === true) assertKeepsKey(message, declaration, encoder);
+    assertKeepsKey(message, encoder, options);
     // With producer options, compression or chunking may make the message fit.
     if (declaration?.producer === undefined && estimateMessageBytes(message) > transport.maxMessageBytes) {
       throw new RangeError(`the message exceeds the broker's limit of ${transport.maxMessageBytes} bytes`);
@@ -195,9 +198,14 @@ async function encodeRecord(
   }
 }
 
-function assertKeepsKey(message: EncodedMessage, { codec }: Topic<never>, { schema }: JsonEncoder): void {
-  if (isEmptyProtobufValue(message, schema)) throw new TypeError(EMPTY_PROTOBUF_PROBLEM);
-  if (isEmptyString(message, codec, schema)) throw new TypeError(EMPTY_STRING_PROBLEM);
+function assertKeepsKey(message: EncodedMessage, { schema }: JsonEncoder, options: PublishJsonOptions): void {
+  const { declaration, hasTable = false } = options;
+  if (declaration === undefined) return;
+  const hasTombstones = declaration.tombstones === true;
+  if (hasTombstones && isEmptyProtobufValue(message, schema)) throw new TypeError(EMPTY_PROTOBUF_PROBLEM);
+  if ((hasTombstones || hasTable) && isEmptyString(message, declaration.codec, schema)) {
+    throw new TypeError(EMPTY_STRING_PROBLEM);
+  }
 }
 
 function extractKeyAtPath(text: string, path: string): string {

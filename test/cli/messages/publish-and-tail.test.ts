@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { PassThrough, pipeline } from 'node:stream';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
-import { defineHandler, success, topic, type Codec } from 'pulsework';
+import { defineHandler, success, table, textCodec, topic, type Codec } from 'pulsework';
 import { avroCodec } from 'pulsework/avro';
 import { tailTopic } from 'pulsework/operations';
 import { protobufNativeCodec } from 'pulsework/protobuf';
@@ -44,6 +44,18 @@ it("`publish` first creates the subscription of the config's handler", async () 
   await runCli(['publish', 'early', '--data', '1'], { env, config: configFor(topic('early')) });
 
   expect(dev.broker.stats('early').subscriptions.get('s')?.backlog).toBe(1);
+});
+
+it("`publish` refuses an empty string that would delete its key from the config's table", async () => {
+  const notes = topic('notes', { codec: textCodec });
+  const args = ['publish', 'notes', '--key', 'tea', '--data', '""'];
+
+  const withTable = await runCli(args, { env, config: { ...configFor(notes), tables: [table(notes)] } });
+  const withoutTable = await runCli(args, { env, config: configFor(notes) });
+
+  expect(withTable).toMatchObject({ code: 2, stderr: expect.stringContaining('would delete its key') });
+  expect(withoutTable.code).toBe(0);
+  expect((await stored('notes')).json()).toHaveLength(1);
 });
 
 it.each([

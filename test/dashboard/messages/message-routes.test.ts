@@ -1,6 +1,6 @@
 // The routes of the Messages view, and those that lead from a workflow to its failing step and its message.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TransportError, days, defineHandler, minutes, success, topic, type Plugin } from 'pulsework';
+import { TransportError, days, defineHandler, minutes, success, table, textCodec, topic, type Plugin } from 'pulsework';
 import { embedded } from 'pulsework/embedded';
 import { FakeClock } from 'pulsework/testing';
 import { wire } from 'pulsework/wire';
@@ -297,4 +297,16 @@ it("the publish form runs the worker's own plugins, without starting them again"
   });
 
   expect([status, starts]).toEqual([200, 1]);
+});
+
+it('the publish form refuses an empty string that would delete its key from a table', async () => {
+  const notes = topic('notes', { codec: textCodec });
+  const index = defineHandler({ name: 'index', source: notes, subscription: 'index', handle: () => success() });
+  const { board } = await startWithDashboard({ handlers: [index], tables: [table(notes)] });
+  const form = { topic: 'persistent://public/default/notes', payload: '""', key: 'tea' };
+
+  expect(await callApi(board, 'messages/publish', form)).toEqual({
+    status: 400,
+    body: { error: expect.stringContaining('would delete its key') },
+  });
 });

@@ -6,7 +6,12 @@ import { closestOptionName } from '../../../core/base/options.js';
 import { pluralize } from '../../../core/base/pluralize.js';
 import { isNonPersistentTopic, localName, withoutPartition } from '../../../core/message/topic-name.js';
 import { subscribesTo } from '../../../core/message/topic-pattern.js';
-import { findDeclaredTopic, planApplication, type ApplicationPlan } from '../../operations/application-plan.js';
+import {
+  findDeclaredTopic,
+  hasTable,
+  planApplication,
+  type ApplicationPlan,
+} from '../../operations/application-plan.js';
 import {
   describeFailureBeforePublish,
   publishJson,
@@ -69,6 +74,7 @@ async function publish(cli: Cli, name: string, file: string, options: Options): 
     topic,
     declaration,
     handlerPlans: application.plans,
+    hasTable: hasTable(application, topic),
     input,
     signal: interruptSignal,
     onProgress,

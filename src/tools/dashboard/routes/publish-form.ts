@@ -1,6 +1,6 @@
 // Publishes the message of the dashboard's form.
 import { TransportError, toError } from '../../../core/base/errors.js';
-import { findDeclaredTopic, planApplication } from '../../operations/application-plan.js';
+import { findDeclaredTopic, hasTable, planApplication } from '../../operations/application-plan.js';
 import { LocalHandlers } from '../../operations/dead-letters/local-handlers.js';
 import { describeJsonSyntaxError } from '../../operations/json-input.js';
 import { describeFailureBeforePublish, publishJson, type PublishJsonOptions } from '../../operations/publish-json.js';
@@ -45,11 +45,13 @@ async function publish(
   const problem = describeJsonSyntaxError(payload);
   if (problem !== undefined) throw new SyntaxError(`the payload must be one JSON value; ${problem}`);
   const { transport, ...config } = applicationOptionsOf(context);
+  const application = planApplication(config);
   const options = {
     ...form,
     input: [Buffer.from(payload)],
     transport,
-    declaration: findDeclaredTopic(planApplication(config), form.topic),
+    declaration: findDeclaredTopic(application, form.topic),
+    hasTable: hasTable(application, form.topic),
     split: false,
   };
   if (!hasPublishHooks(config)) {
