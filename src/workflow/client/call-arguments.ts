@@ -1,23 +1,18 @@
 // What every call of a client needs: the key and the declaration of its workflow, and an id for its event.
-import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
-import { workflowNameOf, type WorkflowReference } from '../define/definition.js';
+import type { WorkflowReference } from '../define/definition.js';
 import { findVersion, type DeclaredWorkflow } from '../define/runnable-workflow.js';
 import { notRegisteredError } from '../define/workflow-errors.js';
+import { toWorkflowKey } from '../events/workflow-key.js';
 import { anyVersionPermitsIdReuse } from '../intake/id-reuse/id-reuse.js';
 import { generateUuid } from '../values/seeded-values.js';
 import type { ClientHost } from './client-host.js';
 
 /** @throws ConfigurationError; WorkflowError WORKFLOW_NOT_FOUND if the name is not registered */
 export function validateWorkflowKey(host: ClientHost, workflow: WorkflowReference, id: string): WorkflowKey {
-  const name = workflowNameOf(workflow);
-  const check = new OptionChecker('workflow');
-  check.required({ id }, { id: 'a string' });
-  check.nonEmptyString('id', id);
-  if (name === undefined) check.problem('expected a workflow name, definition or class');
-  check.throwIfAny();
-  if (host.names.includes(name ?? '')) return { name: name ?? '', id };
-  throw notRegisteredError(name ?? '', host.names);
+  const key = toWorkflowKey('workflow', workflow, id);
+  if (host.names.includes(key.name)) return key;
+  throw notRegisteredError(key.name, host.names);
 }
 
 export function newEventId(host: ClientHost): string {

@@ -1,14 +1,14 @@
 // The public API for schedules. Changes are stored as commands, and reads include those that no worker has applied yet.
 import { toError } from '../../core/base/errors.js';
-import { OptionChecker } from '../../core/base/options.js';
 import type { WorkflowKey } from '../../ports/workflow/workflow-store.js';
 import type { CreationHooks } from '../../handlers/base/creation-hooks.js';
-import { workflowNameOf, type WorkflowInput, type WorkflowReference } from '../define/definition.js';
+import type { WorkflowInput, WorkflowReference } from '../define/definition.js';
 import { fromStoredValue } from '../define/plain-value.js';
 import type { DeclaredWorkflow } from '../define/runnable-workflow.js';
 import type { ScheduleOptions } from '../define/schedule-definition.js';
 import { WorkflowError } from '../define/workflow-errors.js';
 import { describeAttributesLimitViolation } from '../events/event-limits.js';
+import { toWorkflowKey } from '../events/workflow-key.js';
 import { recordKeyOf, workflowOfRecord } from '../storage/internal/record-kinds.js';
 import type { WorkflowRecords } from '../storage/workflow-records.js';
 import { announcedConfigOf } from './config-claim.js';
@@ -236,11 +236,6 @@ function describeSnapshot(key: WorkflowKey, snapshot: ScheduleSnapshot): Schedul
 }
 
 function scheduleKey(workflow: WorkflowReference, id: string): WorkflowKey {
-  const name = workflowNameOf(workflow);
-  const check = new OptionChecker('schedule');
-  check.required({ id }, { id: 'a string' });
-  check.nonEmptyString('id', id);
-  if (name === undefined) check.problem('expected a workflow name, definition or class');
-  check.throwIfAny();
-  return recordKeyOf('schedule', name ?? '', id);
+  const { name } = toWorkflowKey('schedule', workflow, id);
+  return recordKeyOf('schedule', name, id);
 }
