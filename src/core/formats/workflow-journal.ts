@@ -645,6 +645,9 @@ export interface ReleasedRetryPlan {
   readonly patches: readonly string[];
 }
 
+/** Caps a record's list of waits, which is part of every write. */
+export const MAX_REPORTED_WAITS = 100;
+
 /** A command that the workflow is waiting for. */
 export interface WorkflowWait {
   readonly command: CommandKind;

@@ -1,11 +1,10 @@
 // Decides whether advancing virtual time can still move a workflow on.
 import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
-import { isCommandEntry } from '../../core/formats/workflow-journal.js';
+import { MAX_REPORTED_WAITS, isCommandEntry } from '../../core/formats/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { isTimeoutExtensionEvent } from '../../workflow/storage/events/timeout-extension.js';
 import { isQueuedStep } from '../../workflow/execution/command.js';
-import { MAX_REPORTED_WAITS } from '../../workflow/execution/turns.js';
 import { workflowDeadlineMs } from '../../workflow/worker/commands/workflow-timeout.js';
 
 const MAX_CHECKED_WORKFLOWS = 1_000;

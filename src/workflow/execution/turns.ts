@@ -2,6 +2,7 @@
 // Turn 0 is the start of the method. Patches and random values belong to turns, so neither depends on command numbers.
 import { decodeEntry } from '../../core/formats/decoded-entry.js';
 import {
+  MAX_REPORTED_WAITS,
   createNoteEntry,
   isCommandEntry,
   noteOf,
@@ -11,9 +12,6 @@ import {
   type JournalEntry,
 } from '../../core/formats/workflow-journal.js';
 import type { WorkflowSnapshot } from '../../ports/workflow/workflow-store.js';
-
-/** Caps a record's list of waits, which is part of every write. */
-export const MAX_REPORTED_WAITS = 100;
 
 export interface RecordedTurn {
   /** The journal index of `event`, or -1 in turn 0. */

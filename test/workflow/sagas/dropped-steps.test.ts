@@ -54,3 +54,22 @@ it('a run that has gone on without its held step needs no resume', async () => {
   expect(await statusAfter(minutes(2))).toBe('running');
   await expect(handle().resume()).rejects.toThrow('is running, and needs no resume');
 });
+
+it.for([3, 150])('all of %i held steps are listed, although a record names only its first 100 waits', async (count) => {
+  const names = Array.from({ length: count }, (_, index) => `mail ${index}`);
+  const { statusAfter, stuckNames } = await start((flow, shop) =>
+    flow.all(names.map((name) => flow.step(name, shop.call('mail'), HOLDS))),
+  );
+
+  expect(await statusAfter(minutes(10))).toBe('stuck');
+  expect((await stuckNames()).toSorted()).toEqual(names.toSorted());
+});
+
+it('the held items of a map are listed', async () => {
+  const { statusAfter, stuckNames } = await start((flow, shop) =>
+    flow.map('mail', ['a', 'b'], (_item, step) => shop.call('mail')(step), { ...HOLDS, concurrency: 2 }),
+  );
+
+  expect(await statusAfter(minutes(10))).toBe('stuck');
+  expect(await stuckNames()).toHaveLength(2);
+});

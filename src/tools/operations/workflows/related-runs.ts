@@ -1,14 +1,13 @@
 // The children and forks of a workflow, and its position while it is queued behind a limit.
 import { toError } from '../../../core/base/errors.js';
 import { ignoreOutOfReach } from '../../../core/formats/damaged-data.js';
-import { hasEnded, type WorkflowStatus } from '../../../core/formats/workflow-journal.js';
+import { MAX_REPORTED_WAITS, hasEnded, type WorkflowStatus } from '../../../core/formats/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { workflowKeyString } from '../../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../../workflow/storage/internal/fork-links.js';
 import { isHistoryTooLarge } from '../../../workflow/storage/runs/history-limits.js';
 import { isChildOf } from '../../../workflow/storage/events/left-children.js';
 import { describeWait, isQueuedStep } from '../../../workflow/execution/command.js';
-import { MAX_REPORTED_WAITS } from '../../../workflow/execution/turns.js';
 import { buildWorkflowSpans, type Span } from './spans.js';
 import type { WorkflowOperations } from './workflow-operations.js';
 

@@ -1,6 +1,7 @@
 // Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import {
+  MAX_REPORTED_WAITS,
   hasEnded,
   type CommandEntry,
   type CommandKind,
@@ -13,7 +14,6 @@ import {
   type Wake,
 } from '../../../core/formats/workflow-journal.js';
 import type { WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
-import { MAX_REPORTED_WAITS } from '../../../workflow/execution/turns.js';
 import type { WorkflowHistory } from '../../../workflow/client/workflow-handle.js';
 import { isDelayedRun } from '../../../workflow/storage/runs/start-options.js';
 import { describeWake } from '../../../workflow/storage/runs/wakes.js';

@@ -1,11 +1,16 @@
 // Decides what a call of `wake` writes to a run, whether it is a repeat, or why it is refused.
-import { hasEnded, type JournalEntry, type Wake, type WorkflowWait } from '../../../core/formats/workflow-journal.js';
+import {
+  MAX_REPORTED_WAITS,
+  hasEnded,
+  type JournalEntry,
+  type Wake,
+  type WorkflowWait,
+} from '../../../core/formats/workflow-journal.js';
 import type { WorkflowRecord, WorkflowSnapshot, WorkflowWrite } from '../../../ports/workflow/workflow-store.js';
 import { wrongStateError } from '../../define/workflow-errors.js';
 import { awaitsDelayedStart, createStartDelayWait, moveStart } from '../../storage/runs/start-options.js';
 import { createWakeEntry, sleepsNamed, type RecordedSleep } from '../../storage/runs/wakes.js';
 import { describeWait } from '../../execution/command.js';
-import { MAX_REPORTED_WAITS } from '../../execution/turns.js';
 import { stateChangedError } from '../repair/stuck-lease.js';
 
 const MAX_WAITS_IN_ERROR = 5;

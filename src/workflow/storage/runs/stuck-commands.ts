@@ -1,5 +1,6 @@
 // Reads from a journal which steps, compensations and questions wait for an operator.
 import {
+  MAX_REPORTED_WAITS,
   isCommandEntry,
   type CommandEntry,
   type JournalError,
@@ -138,13 +139,14 @@ function stuckErrorsOf({ record, journal }: Run): ReadonlyMap<number, JournalErr
 
 /**
  * A stop drops a held step without an entry of its own. The record then no longer waits for a step of that name. If another
- * step has the same name, only a question about the dropped step shows that it is closed.
+ * step has the same name, or the record does not list all waits, only a question about the dropped step shows that it is closed.
  */
 function closedStepsOf({ record, journal }: Run): readonly number[] {
+  const listsAllWaits = record.waits.length > 0 && record.waits.length < MAX_REPORTED_WAITS;
   const awaitedNames = new Set(record.waits.filter(({ command }) => command === 'step').map(({ name }) => name));
   return journal.filter(isCommandEntry).flatMap(({ at, command, name, question }) => {
     if (question !== undefined) return question.about;
-    return command === 'step' && !awaitedNames.has(name) ? at : [];
+    return listsAllWaits && command === 'step' && !awaitedNames.has(name) ? at : [];
   });
 }
 

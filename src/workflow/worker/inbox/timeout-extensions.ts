@@ -1,6 +1,6 @@
 // Computes how much time pauses and holds add to a workflow's timeout. A pause adds only the time for which it has kept
 // due work waiting. This needs no replay, because admission checks the timeout first.
-import type { JournalEntry, WorkflowWait } from '../../../core/formats/workflow-journal.js';
+import { MAX_REPORTED_WAITS, type JournalEntry, type WorkflowWait } from '../../../core/formats/workflow-journal.js';
 import type { WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { endsPause, isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
 import { itemsOfKind, type InboxItem } from '../../storage/events/inbox-item.js';
@@ -8,7 +8,6 @@ import { isMistake } from '../../storage/runs/mistake-blocks.js';
 import type { TimeoutExtension } from '../../storage/events/timeout-extension.js';
 import { isStep } from '../../execution/commands/step.js';
 import type { Execution } from '../../execution/execution.js';
-import { MAX_REPORTED_WAITS } from '../../execution/turns.js';
 import {
   graceEndMs,
   timeoutStartMs,
