@@ -1,4 +1,4 @@
-// The thread pool of the guide to heavy work, from source under `dev` and the test kit, and compiled under `run`.
+// The thread pool of the guide to scaling, from source under `dev` and the test kit, and compiled under `run`.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { INSTALLED_PROGRAM, PACKAGE_UNDER_TEST } from '../../support/package/pac
 import { ROOT } from '../../support/repository-root.js';
 
 const CLI = INSTALLED_PROGRAM ?? '';
+const GUIDE_SAMPLE = /\/scaling\/(render|invoices)\.ts$/;
 const CONFIG_WITH_STEP = `import { minutes } from 'pulsework';
   import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
   import { z } from 'zod';
@@ -47,7 +48,7 @@ async function createProject(extension: 'ts' | 'js'): Promise<string> {
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(root, `pulsework.config.${extension}`), CONFIG_WITH_TRAFFIC);
   writeFileSync(join(root, `with-step.${extension}`), CONFIG_WITH_STEP);
-  for (const { name, text } of documentSamples().filter((sample) => sample.name.includes('/heavy-work/'))) {
+  for (const { name, text } of documentSamples().filter((sample) => GUIDE_SAMPLE.test(sample.name))) {
     const code = extension === 'ts' ? text : (await transform(text, { loader: 'ts' })).code;
     writeFileSync(join(root, `${basename(name, '.ts')}.${extension}`), code);
   }
