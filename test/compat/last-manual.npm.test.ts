@@ -25,8 +25,8 @@ const PACKAGES = [
 ];
 /** The manual quotes only the beginning of these names, which messages show whole. */
 const WHOLE_NAMES = new Map([['ProducerBlockedQuotaExceeded', 'ProducerBlockedQuotaExceededException']]);
-/** The manual means a command of `pulsar-admin` and a keyword, although the last release's source has the same strings. */
-const NAMES_OF_OTHER_TOOLS = ['partitioned-stats', 'this'];
+/** The manual means a folder, a command of `pulsar-admin` and a keyword, although the last release's source has the same strings. */
+const NAMES_OF_OTHER_TOOLS = ['dist', 'partitioned-stats', 'this'];
 const CURRENT_CLI = { ...cli, ...loaders, ...main };
 
 /** Maps each part of the manual that no longer works to the reason. */

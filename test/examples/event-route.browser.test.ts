@@ -24,7 +24,7 @@ async function serveGuideRoute(client: WorkflowClient): Promise<Server> {
   const sample = documentSamples().find(({ name }) => name.endsWith('/send-tokens.ts'))!;
   const { code } = await transform(sample.text, { loader: 'ts', format: 'cjs' });
   const module = { exports: {} as { sendTokens: Route } };
-  const imports = { once, PulseworkError, answer: support };
+  const imports = { once, PulseworkError, Answer: support };
   Reflect.apply(compileFunction(code, ['module', 'require', 'client']), undefined, [module, () => imports, client]);
   const server = createServer((request, response) => {
     if (request.url === '/chats/chat-1') void module.exports.sendTokens('chat-1', request, response);

@@ -15,7 +15,7 @@ import { storeWith } from '../../support/workflow/store-with.js';
 import { commandsBySection } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
 
-const COMMANDS = new Map(['tenant-incidents', 'repair-steps'].flatMap(commandsBySection));
+const COMMANDS = new Map(['tenants', 'repair-workflows'].flatMap(commandsBySection));
 const WAIT = { timeout: seconds(20) };
 const mails = topic<string>('mails');
 let folder = '';
@@ -96,7 +96,7 @@ it('a replay of one tenant runs only its messages again', async () => {
   await expect.poll(() => sent, WAIT).toHaveLength(3);
   await worker.runtime.drain();
 
-  for (const command of COMMANDS.get('Replay the messages of one tenant')!) {
+  for (const command of COMMANDS.get('Reprocess the messages of one tenant')!) {
     await run(command);
   }
 
