@@ -1,4 +1,5 @@
 // What each stop does to a step, by the step's options and the state of its attempts.
+import { memoryOutbox } from 'pulsework/testing';
 import { describe, expect, it } from 'vitest';
 import {
   decideAfterFailedAttempt,
@@ -19,7 +20,7 @@ const OPTIONS = {
   'no options': {},
   'a compensation': COMPENSATED,
   "a compensation and onCancel: 'stop'": STOPPED_WITH_UNDO,
-  'a compensation and a transaction': { ...COMPENSATED, effects: {} as never },
+  'a compensation and a transaction': { ...COMPENSATED, effects: memoryOutbox().effects() },
   'a compensation in format 3': { ...COMPENSATED, format: 3 },
   "onCancel: 'rerun'": RERUN,
   "onCancel: 'rerun' in format 3": { ...RERUN, format: 3 },
