@@ -648,6 +648,11 @@ export interface ReleasedRetryPlan {
 /** Caps a record's list of waits, which is part of every write. */
 export const MAX_REPORTED_WAITS = 100;
 
+/** A list that has reached its cap may leave out commands that are open. */
+export function mayOmitWaits(waits: readonly WorkflowWait[]): boolean {
+  return waits.length >= MAX_REPORTED_WAITS;
+}
+
 /** A command that the workflow is waiting for. */
 export interface WorkflowWait {
   readonly command: CommandKind;

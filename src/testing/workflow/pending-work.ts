@@ -1,6 +1,6 @@
 // Decides whether advancing virtual time can still move a workflow on.
 import type { EmbeddedBroker } from '../../pulsar/broker/embedded-broker.js';
-import { MAX_REPORTED_WAITS, isCommandEntry } from '../../core/formats/workflow-journal.js';
+import { mayOmitWaits, isCommandEntry } from '../../core/formats/workflow-journal.js';
 import type { WorkflowRecord, WorkflowStore } from '../../ports/workflow/workflow-store.js';
 import type { DeclaredWorkflow } from '../../workflow/define/runnable-workflow.js';
 import { isTimeoutExtensionEvent } from '../../workflow/storage/events/timeout-extension.js';
@@ -40,7 +40,7 @@ export async function waitsOnlyForInput(
   const isPassive = waits.every(
     ({ command, untilMs }) => untilMs === undefined && ['signal', 'child'].includes(command),
   );
-  if (!isPassive || waits.length >= MAX_REPORTED_WAITS || deadlineOf(record, workflows) !== undefined) return false;
+  if (!isPassive || mayOmitWaits(waits) || deadlineOf(record, workflows) !== undefined) return false;
   const awaitedCount = waits.filter(({ command }) => command === 'child').length;
   if (awaitedCount === 0) return true;
   const running = await store.list({ status: 'running', limit: MAX_CHECKED_WORKFLOWS });
@@ -53,9 +53,7 @@ export async function waitsOnlyForInput(
 export function onlyRepeatsRequests({ waits }: WorkflowRecord): boolean {
   if (waits.some(isQueuedStep)) return false;
   // A full list may omit a timer.
-  return (
-    waits.length < MAX_REPORTED_WAITS && waits.some(({ command }) => ['step', 'compensate', 'child'].includes(command))
-  );
+  return !mayOmitWaits(waits) && waits.some(({ command }) => ['step', 'compensate', 'child'].includes(command));
 }
 
 /** Whether a workflow wakes only to meet its mistake again. A grace period would end it. */

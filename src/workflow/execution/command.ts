@@ -118,7 +118,7 @@ export abstract class Command {
     return this.#owesCancellation;
   }
 
-  /** No option has asked for it, but the step or child outlives its stop, because a rollback needs to know its end. */
+  /** No option has asked for it, but the step or child outlives its stop, because the saga needs to know its end. */
   get isAwaitedBySaga(): boolean {
     return false;
   }

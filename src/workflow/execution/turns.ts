@@ -2,7 +2,7 @@
 // Turn 0 is the start of the method. Patches and random values belong to turns, so neither depends on command numbers.
 import { decodeEntry } from '../../core/formats/decoded-entry.js';
 import {
-  MAX_REPORTED_WAITS,
+  mayOmitWaits,
   createNoteEntry,
   isCommandEntry,
   noteOf,
@@ -125,7 +125,7 @@ export function lastPassedTurn({
   record: { status, waits },
   journal,
 }: Pick<WorkflowSnapshot, 'record' | 'journal'>): number {
-  const listsAllWaits = status === 'running' && waits.length < MAX_REPORTED_WAITS;
+  const listsAllWaits = status === 'running' && !mayOmitWaits(waits);
   const hasReceivedResult = ({ command, name }: CommandEntry): boolean =>
     listsAllWaits && !waits.some((wait) => wait.command === command && wait.name === name);
   return lastFinishedTurn(journal, status === 'blocked', hasReceivedResult);

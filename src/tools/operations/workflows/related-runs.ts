@@ -1,7 +1,7 @@
 // The children and forks of a workflow, and its position while it is queued behind a limit.
 import { toError } from '../../../core/base/errors.js';
 import { ignoreOutOfReach } from '../../../core/formats/damaged-data.js';
-import { MAX_REPORTED_WAITS, hasEnded, type WorkflowStatus } from '../../../core/formats/workflow-journal.js';
+import { mayOmitWaits, hasEnded, type WorkflowStatus } from '../../../core/formats/workflow-journal.js';
 import type { WorkflowKey, WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { workflowKeyString } from '../../../workflow/events/workflow-ids.js';
 import type { KnownFork } from '../../../workflow/storage/internal/fork-links.js';
@@ -124,9 +124,7 @@ async function findStuckDescendants(
 
 /** A full list of waits may omit a child. */
 function mayWaitForChild({ status, waits }: WorkflowRecord): boolean {
-  return (
-    status === 'running' && (waits.length >= MAX_REPORTED_WAITS || waits.some(({ command }) => command === 'child'))
-  );
+  return status === 'running' && (mayOmitWaits(waits) || waits.some(({ command }) => command === 'child'));
 }
 
 /** A child may belong to another service. */

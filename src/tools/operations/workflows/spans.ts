@@ -1,7 +1,7 @@
 // Turns a journal into spans for a graphical timeline: one for each command, and one for each other event.
 import { pluralizeCount } from '../../../core/base/pluralize.js';
 import {
-  MAX_REPORTED_WAITS,
+  mayOmitWaits,
   hasEnded,
   type CommandEntry,
   type CommandKind,
@@ -137,8 +137,7 @@ class SpanBuilder {
       if (span !== undefined) span.heartbeat = heartbeat;
     }
     // The losers of a race have no closing entry. They are recognized by their absence from the record's waits.
-    const listsAllWaits =
-      status !== 'blocked' && waits.length < MAX_REPORTED_WAITS && !waits.some(({ limiter }) => limiter);
+    const listsAllWaits = status !== 'blocked' && !mayOmitWaits(waits) && !waits.some(({ limiter }) => limiter);
     const unmatched = new Set(waits);
     for (const [index, span] of [...this.#spans.entries()].toReversed()) {
       if (span.endMs !== undefined) continue;

@@ -1,6 +1,6 @@
 // Decides what a call of `wake` writes to a run, whether it is a repeat, or why it is refused.
 import {
-  MAX_REPORTED_WAITS,
+  mayOmitWaits,
   hasEnded,
   type JournalEntry,
   type Wake,
@@ -89,7 +89,7 @@ function planForStart(request: WakeRequest, facts: WakeFacts): WakeWrite | 'repe
 /** Only the waits of the record show that a sleep has lost a race. If their list is full, moving such a sleep is harmless. */
 function isOpen({ hasFinished, dueMs }: RecordedSleep, name: string, { status, waits }: WorkflowRecord): boolean {
   if (hasFinished || status === 'blocked') return false;
-  return waits.length >= MAX_REPORTED_WAITS || waits.some((wait) => isSleepWait(wait, name) && wait.untilMs === dueMs);
+  return mayOmitWaits(waits) || waits.some((wait) => isSleepWait(wait, name) && wait.untilMs === dueMs);
 }
 
 function isSleepWait(wait: WorkflowWait, name: string): boolean {

@@ -55,5 +55,5 @@ export type StopState =
   | 'cancelled'
   /** The step has `onCancel: 'rerun'`, and goes on until it knows its result. */
   | 'rerunning'
-  /** No option has asked for it, but the step goes on, because a rollback needs its result. */
+  /** No option has asked for it, but the step goes on, because the saga needs its result. */
   | 'awaited-by-saga';

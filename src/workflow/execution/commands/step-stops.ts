@@ -125,7 +125,7 @@ function findLateReply(step: StepAtStop): Preparation | undefined {
   return step.isAskingAgain && step.hasBegun ? NO_PREPARATION : { attemptChange: 'make-overdue' };
 }
 
-/** For a step whose result no rollback needs. A running attempt is still recorded. */
+/** For a step whose result no saga needs. A running attempt is still recorded. */
 function actionWithoutResult(step: StepAtStop, stop: Stop): StopDecision['action'] {
   const isRunningLocally = step.attempt.kind === 'running';
   switch (stop) {

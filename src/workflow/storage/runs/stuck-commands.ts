@@ -1,6 +1,6 @@
 // Reads from a journal which steps, compensations and questions wait for an operator.
 import {
-  MAX_REPORTED_WAITS,
+  mayOmitWaits,
   isCommandEntry,
   type CommandEntry,
   type JournalError,
@@ -142,7 +142,7 @@ function stuckErrorsOf({ record, journal }: Run): ReadonlyMap<number, JournalErr
  * step has the same name, or the record does not list all waits, only a question about the dropped step shows that it is closed.
  */
 function closedStepsOf({ record, journal }: Run): readonly number[] {
-  const listsAllWaits = record.waits.length > 0 && record.waits.length < MAX_REPORTED_WAITS;
+  const listsAllWaits = record.waits.length > 0 && !mayOmitWaits(record.waits);
   const awaitedNames = new Set(record.waits.filter(({ command }) => command === 'step').map(({ name }) => name));
   return journal.filter(isCommandEntry).flatMap(({ at, command, name, question }) => {
     if (question !== undefined) return question.about;

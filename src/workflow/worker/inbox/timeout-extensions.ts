@@ -1,6 +1,6 @@
 // Computes how much time pauses and holds add to a workflow's timeout. A pause adds only the time for which it has kept
 // due work waiting. This needs no replay, because admission checks the timeout first.
-import { MAX_REPORTED_WAITS, type JournalEntry, type WorkflowWait } from '../../../core/formats/workflow-journal.js';
+import { mayOmitWaits, type JournalEntry, type WorkflowWait } from '../../../core/formats/workflow-journal.js';
 import type { WorkflowRecord } from '../../../ports/workflow/workflow-store.js';
 import { endsPause, isParkedByPause, pausedSinceMs } from '../../pauses/pauses.js';
 import { itemsOfKind, type InboxItem } from '../../storage/events/inbox-item.js';
@@ -89,7 +89,7 @@ function findPause(
 function workDueMs({ waits, runStartedMs }: WorkflowRecord, journal: readonly JournalEntry[], inbox: Inbox): number {
   const lastEntryMs = Math.max(runStartedMs, journal.at(-1)?.atMs ?? 0);
   // A full list may omit due work.
-  if (waits.length === 0 || waits.length >= MAX_REPORTED_WAITS) return lastEntryMs;
+  if (waits.length === 0 || mayOmitWaits(waits)) return lastEntryMs;
   const remoteSteps = unansweredStepNames(journal);
   const waitsMs = waits.map((wait) => wait.untilMs ?? (needsEvent(wait, remoteSteps) ? Infinity : lastEntryMs));
   const eventsMs = inbox.items.filter(bringsWork).map((item) => inbox.confirmedMs(item));
