@@ -1,7 +1,7 @@
 // Workers whose starts and events take their leases, and whose writes claim their messages. No lease expires and no scan
 // repeats during a test, so a lease or a claim that a worker has dropped would stop its workflow.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Runtime, hours, systemClock, type WorkflowCodec } from 'pulsework';
+import { Runtime, hours, systemClock, type LogFields, type Logger, type WorkflowCodec } from 'pulsework';
 import { EmbeddedBroker, embedded } from 'pulsework/embedded';
 import { postgresWorkflowStore } from 'pulsework/postgres';
 import { Workflows, type WorkflowStore } from 'pulsework/workflow';
@@ -12,6 +12,7 @@ import { skipWithoutCommit } from '../../support/git-history.js';
 import { Lockstep } from '../../support/servers/postgres/lockstep.js';
 import { pgbouncerMissing, startPgBouncer } from '../../support/servers/postgres/pgbouncer.js';
 import { test, type PostgresPlace } from '../../support/servers/postgres/postgres-test.js';
+import { SilentProxy } from '../../support/servers/postgres/silent-proxy.js';
 import { eventually } from '../../support/workflow/every-store.js';
 import { define } from '../../support/workflow/fleet-tools.js';
 import { releasedPackage } from '../../support/workflow/released-package.js';
@@ -23,6 +24,7 @@ interface WorkerOptions {
   readonly release?: { readonly Runtime: typeof Runtime; readonly Workflows: typeof Workflows };
   readonly workflowCodec?: WorkflowCodec;
   readonly concurrency?: number;
+  readonly logger?: Logger;
 }
 
 const caller = new AsyncLocalStorage<string>();
@@ -33,7 +35,7 @@ class Shop {
   readonly #broker = new EmbeddedBroker({ clock: systemClock });
 
   async startWorker(worker: string, store: WorkflowStore, options: WorkerOptions = {}) {
-    const { release = { Runtime, Workflows }, workflowCodec, concurrency } = options;
+    const { release = { Runtime, Workflows }, workflowCodec, concurrency, logger = SILENT_LOGGER } = options;
     const definitions = [
       define('order', async (flow) => flow.child('pack', await flow.signal('paid'))),
       define('pack', async (flow, input) => {
@@ -42,7 +44,13 @@ class Shop {
       }),
     ];
     const transport = embedded({ broker: this.#broker });
-    const runtime = await release.Runtime.start({ transport, handlers: [], logger: SILENT_LOGGER, workflowCodec });
+    const runtime = await release.Runtime.start({
+      transport,
+      handlers: [],
+      logger,
+      maxLogRepeats: Infinity,
+      workflowCodec,
+    });
     closedAfterTest(runtime);
     const times = { leaseMs: hours(1), scanIntervalMs: hours(1) };
     return {
@@ -228,4 +236,28 @@ test('a shutdown waits for a start that is taking its lease, and releases the wo
   const next = await shop.startWorker('next', storeOf(postgres));
   expect(await next.workflows.handle('pack', 'a').result()).toBe('parcel');
   expect(shop.steps).toHaveLength(1);
+});
+
+test('a worker reports the lease that a start may have taken before its answer was lost', async ({ postgres }) => {
+  const proxy = closedAfterTest(await SilentProxy.start(postgres.url));
+  const pool = postgres.newPool({ connectionString: proxy.url, query_timeout: 2_000 });
+  const reports: (LogFields | undefined)[] = [];
+  const warn: Logger['warn'] = (message, fields) => {
+    if (message.includes('until its lease expires')) reports.push(fields);
+  };
+  const store = postgresWorkflowStore({ pool, schema: postgres.schema });
+  const { workflows } = await new Shop().startWorker('one', store, { logger: { ...SILENT_LOGGER, warn } });
+  proxy.onRequest = (text) => {
+    if (!text.includes('unanswered')) return;
+    proxy.onRequest = undefined;
+    proxy.silence();
+  };
+
+  await workflows.start('pack', { id: 'unanswered', input: null });
+
+  const { rows } = await postgres.pool.query<{ until_ms: number }>(
+    `SELECT until_ms FROM ${postgres.schema}.workflow WHERE id = 'unanswered' AND owner IS NOT NULL`,
+  );
+  expect(rows).toHaveLength(1);
+  await eventually(() => reports[0]).toMatchObject({ workflow: 'pack', id: 'unanswered', untilMs: rows[0]?.until_ms });
 });

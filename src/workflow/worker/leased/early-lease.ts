@@ -14,8 +14,8 @@ type EarlyLeaseState =
 
 export class EarlyLease implements LeaseOffer {
   readonly request: AcquireRequest;
-  /** Set if the call has failed. It may still have taken the lease, which expires at this time. */
-  retryAtMs: number | undefined;
+  /** Set if the call has failed. It may still have taken the lease, which expires at `untilMs`. */
+  failure: { readonly error: unknown; readonly untilMs: number } | undefined;
   readonly #clock: Clock;
   readonly #answer: PromiseWithResolvers<LeaseGrant | undefined> = Promise.withResolvers();
   #state: EarlyLeaseState = 'requested';
@@ -36,7 +36,7 @@ export class EarlyLease implements LeaseOffer {
     try {
       return await call(this);
     } catch (error) {
-      this.retryAtMs = this.request.nowMs + this.request.leaseMs;
+      this.failure = { error, untilMs: this.request.nowMs + this.request.leaseMs };
       throw error;
     } finally {
       this.#onCallEnded();
