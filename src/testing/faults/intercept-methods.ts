@@ -9,7 +9,9 @@ export function withOverrides<T extends object>(target: T, overrides: Partial<T>
 
 /** @param overrides replaces properties of the target. */
 export function interceptMethods<T extends object>(target: T, intercept: MethodInterceptor, overrides: object = {}): T {
-  return new Proxy(target, {
+  // A proxy must return the own properties of a frozen object unchanged.
+  const shell = Object.isFrozen(target) ? unfrozenCopyOf(target) : target;
+  return new Proxy(shell, {
     get(_, name) {
       if (Object.hasOwn(overrides, name)) return Reflect.get(overrides, name) as unknown;
       const value: unknown = Reflect.get(target, name);
@@ -18,4 +20,8 @@ export function interceptMethods<T extends object>(target: T, intercept: MethodI
       return (...args: unknown[]) => intercept(name, () => value.apply(target, args), args);
     },
   });
+}
+
+function unfrozenCopyOf<T extends object>(target: T): T {
+  return Object.setPrototypeOf({ ...target }, Reflect.getPrototypeOf(target)) as T;
 }

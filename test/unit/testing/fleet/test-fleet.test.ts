@@ -6,7 +6,7 @@ import { inversifyResolver } from 'pulsework/inversify';
 import { DeadLetters } from 'pulsework/operations';
 import { healthEndpoint } from 'pulsework/plugins';
 import { memoryOutbox, testFleet, testRuntime, type FleetProcess } from 'pulsework/testing';
-import { defineWorkflow } from 'pulsework/workflow';
+import { defineWorkflow, memoryWorkflowStore } from 'pulsework/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { systemEnvironment } from '../../../../src/system/environment.js';
@@ -26,6 +26,17 @@ const nap = defineWorkflow({
 });
 
 describe('testFleet', () => {
+  it('runs workflows on a frozen store', async () => {
+    const workflowStore = Object.freeze(memoryWorkflowStore());
+    const release = { workflows: { store: workflowStore, definitions: [nap] } };
+    await using fleet = await testFleet(release, { workers: 1, workflowStore });
+
+    const handle = await fleet.workflows.start(nap, { id: 'A', input: seconds(1) });
+    await handle.result();
+
+    expect(await workflowStore.get({ name: 'nap', id: 'A' })).toMatchObject({ status: 'completed' });
+  });
+
   it('replaces one worker at a time, and rolls back only the replaced workers', async () => {
     const events: string[] = [];
     const release = (version: string) => (process: FleetProcess) => ({
