@@ -1,7 +1,7 @@
 // Tells whose code has called a guarded global. Without a sandbox, workflow code shares its libraries with the rest of
 // the process, so only the stack separates a date library from a logger.
 import { captureStack, framesOf, type StackBoundary } from './call-stack.js';
-import { OWN_PACKAGE, isUnmappedBundle, packageOfFrame } from './package-of-frame.js';
+import { NEST_LOGGER, OWN_PACKAGE, isUnmappedBundle, packageOfFrame } from './package-of-frame.js';
 
 /**
  * `exempt` is a logger, a tracer, an event listener or Node's own work. The caller is `unknown` in a bundle without a
@@ -20,6 +20,7 @@ const LOGGERS: ReadonlySet<string | undefined> = new Set([
   'consola',
   'tslog',
   'debug',
+  NEST_LOGGER,
 ]);
 
 /** These run workflow code inside their spans, so they are exempt only above the application's nearest frame. */

@@ -5,6 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { captureStack, framesOf } from './call-stack.js';
 
 export const OWN_PACKAGE = 'pulsework';
+/** Nest's logger counts as a package of its own, because other parts of Nest call the application's code. */
+export const NEST_LOGGER = '@nestjs/common/services';
 
 /** Code that is compiled at runtime can have any number of file names. */
 const MAX_CACHED_FILES = 5_000;
@@ -48,6 +50,7 @@ function readFacts(file: string): FileFacts {
 }
 
 function packageInPath(path: string): string | undefined {
+  if (/(?:^|[\\/])node_modules[\\/]@nestjs[\\/]common[\\/]services[\\/]/.test(path)) return NEST_LOGGER;
   return /.*(?:^|[\\/])node_modules[\\/]([^\\/]+)/.exec(path)?.[1];
 }
 

@@ -7,6 +7,7 @@ import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { runInThisContext } from 'node:vm';
+import { ConsoleLogger, Logger as NestLogger } from '@nestjs/common';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { NondeterministicCall } from '../../../../src/ports/workflow/nondeterminism-detector.js';
 import { systemGlobalGuard, withGuardedGlobals } from '../../../../src/system/determinism/global-guard.js';
@@ -173,6 +174,34 @@ it.each<[string, () => unknown]>([
 
   expect(result).toBeGreaterThan(performance.timeOrigin);
   expect(calls).toEqual([]);
+});
+
+it("Nest's logger prints the real time during a turn", async () => {
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+
+  await turnOf(() => new ConsoleLogger({ json: true }).log('ordered'));
+
+  const { timestamp } = JSON.parse(String(write.mock.lastCall?.[0])) as { readonly timestamp: number };
+  expect(timestamp).toBeGreaterThan(performance.timeOrigin);
+});
+
+it("the application's service behind Nest's logger sees the real world during a turn", async () => {
+  let ms = 0;
+  NestLogger.overrideLogger({ log: () => (ms = useRealWorld()), warn: () => undefined, error: () => undefined });
+  onTestFinished(() => void NestLogger.overrideLogger(new ConsoleLogger()));
+
+  const { calls } = await turnOf(() => new NestLogger('Order').log('ordered'));
+
+  expect(ms).toBeGreaterThan(performance.timeOrigin);
+  expect(calls).toEqual([]);
+});
+
+it("workflow code that Nest's other parts call stays guarded", async () => {
+  const { result, calls } = await turnOf(() => inPackage('@nestjs/core', CALL_BACK)(useRealWorld));
+
+  expect(result).toBe(WORKFLOW_MS);
+  expect(calls).toHaveLength(2);
 });
 
 it("workflow code inside a tracer's span stays guarded", async () => {
