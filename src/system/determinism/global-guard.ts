@@ -4,11 +4,12 @@
 // No random value is ever replaced. Libraries keep pools of them for the whole process, so a replay would hand out the
 // same id twice.
 import { syncBuiltinESMExports } from 'node:module';
+import { types } from 'node:util';
 import type { GuardedRun, NondeterminismDetector } from '../../ports/workflow/nondeterminism-detector.js';
 import type { StackBoundary } from './call-stack.js';
 import { probeConstruction, reportToProbe } from './construction-probe.js';
 import { findCaller, findCallerLine } from './global-caller.js';
-import { listGuardedGlobals, type GuardedGlobal } from './guarded-globals.js';
+import { listGuardedGlobals, namedImportOf, type GuardedGlobal } from './guarded-globals.js';
 import { SystemPromiseScope, currentGuardedRun, runAbortListeners } from './promise-scope.js';
 import { findPromiseTrackingProblem } from './promise-tracking-check.js';
 import { readWorkflowTime } from './workflow-clock.js';
@@ -18,7 +19,7 @@ type Method = (this: unknown, ...args: unknown[]) => unknown;
 
 let installCount = 0;
 const restoreCallbacks: Restore[] = [];
-const wrappers = new WeakSet<object>();
+const originalByWrapper = new WeakMap<Method, Method>();
 
 export const systemGlobalGuard: NondeterminismDetector = {
   createPromiseScope: () => new SystemPromiseScope(),
@@ -42,10 +43,14 @@ function install(): Restore {
   if (installCount === 1) restoreCallbacks.push(wrapAbort(), ...wrapDateFormats());
   // Since an earlier installation, fake timers may have brought functions of their own.
   const unwrapped = listGuardedGlobals().filter(
-    ({ owner, propertyName }) => !wrappers.has(Reflect.get(owner, propertyName) as object),
+    ({ owner, propertyName }) => !originalByWrapper.has(Reflect.get(owner, propertyName) as Method),
   );
   restoreCallbacks.push(...unwrapped.map(wrapGlobal));
-  if (unwrapped.length > 0) syncBuiltinESMExports();
+  if (unwrapped.length > 0) {
+    replaceNamedImports((current, guarded) =>
+      originalByWrapper.has(current) ? current : createWrapper(guarded, current),
+    );
+  }
   let isInstalled = true;
   return () => {
     if (!isInstalled) return;
@@ -53,30 +58,68 @@ function install(): Restore {
     installCount -= 1;
     if (installCount > 0) return;
     for (const restore of restoreCallbacks.splice(0).toReversed()) restore();
-    syncBuiltinESMExports();
+    replaceNamedImports((current) => originalByWrapper.get(current) ?? current);
   };
 }
 
 function wrapGlobal(guarded: GuardedGlobal): Restore {
-  const { owner, propertyName, rule } = guarded;
-  const original = Reflect.get(owner, propertyName) as Method;
+  const { owner, propertyName } = guarded;
+  const wrapper = createWrapper(guarded, Reflect.get(owner, propertyName) as Method);
+  return replaceProperty(owner, propertyName, { value: wrapper, writable: true });
+}
+
+/**
+ * Node can only copy a module's properties to its named imports. A test's fake timers would stay there after their reset,
+ * so each property holds the import's new value during the copy.
+ */
+function replaceNamedImports(replace: (current: Method, guarded: GuardedGlobal) => Method): void {
+  const restores = listGuardedGlobals().flatMap((guarded) => {
+    const current = namedImportOf(guarded) as Method | undefined;
+    if (current === undefined) return [];
+    return replaceProperty(guarded.owner, guarded.propertyName, { value: replace(current, guarded), writable: true });
+  });
+  syncBuiltinESMExports();
+  for (const restore of restores) restore();
+}
+
+function createWrapper(guarded: GuardedGlobal, original: Method): Method {
+  // A proxy is slower, but a mock keeps its calls in properties, which a copy would not follow.
+  const hasState = types.isProxy(original) || Object.keys(original).length > 0;
+  const wrapper = hasState ? createProxyWrapper(guarded, original) : createPlainWrapper(guarded, original);
+  originalByWrapper.set(wrapper, original);
+  return wrapper;
+}
+
+function createPlainWrapper(guarded: GuardedGlobal, original: Method): Method {
   const wrapper: Method = function (...args) {
-    const run = currentGuardedRun();
-    if (run === undefined) reportToProbe(guarded, wrapper);
-    else if (rule.kind === 'clock') {
-      const ms = readWorkflowTime(run, wrapper);
-      if (ms !== undefined) return rule.at(ms, args);
-    } else if (blocksRun(guarded, run, wrapper) && rule.kind === 'request') {
-      // A promise that never settles would stop a service that shares its request with other callers.
-      return Promise.reject(new Error(`${guarded.expression} was called in workflow code, outside a step`));
-    }
-    // Even a blocked run sets its timer, on which a shared service may rely.
-    return original.apply(this, args);
+    const answer = answerCall(guarded, args, wrapper);
+    return answer ?? original.apply(this, args);
   };
   // Preserve properties such as the name and the `util.promisify` hook.
-  Object.defineProperties(wrapper, Object.getOwnPropertyDescriptors(original));
-  wrappers.add(wrapper);
-  return replaceProperty(owner, propertyName, { value: wrapper, writable: true });
+  return Object.defineProperties(wrapper, Object.getOwnPropertyDescriptors(original));
+}
+
+function createProxyWrapper(guarded: GuardedGlobal, original: Method): Method {
+  const apply = (_: Method, receiver: unknown, args: unknown[]): unknown => {
+    const answer = answerCall(guarded, args, apply);
+    return answer ?? original.apply(receiver, args);
+  };
+  return new Proxy(original, { apply });
+}
+
+/** @returns undefined if the original must answer. Even a blocked run sets its timer, on which a shared service may rely. */
+function answerCall(guarded: GuardedGlobal, args: readonly unknown[], boundary: StackBoundary): unknown {
+  const { rule } = guarded;
+  const run = currentGuardedRun();
+  if (run === undefined) reportToProbe(guarded, boundary);
+  else if (rule.kind === 'clock') {
+    const ms = readWorkflowTime(run, boundary);
+    if (ms !== undefined) return rule.at(ms, args);
+  } else if (blocksRun(guarded, run, boundary) && rule.kind === 'request') {
+    // A promise that never settles would stop a service that shares its request with other callers.
+    return Promise.reject(new Error(`${guarded.expression} was called in workflow code, outside a step`));
+  }
+  return undefined;
 }
 
 function blocksRun(

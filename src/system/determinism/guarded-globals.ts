@@ -1,9 +1,9 @@
 // Lists the functions of Node that would give workflow code another value, or repeat an effect, in a replay.
-import nodeCrypto from 'node:crypto';
-import os from 'node:os';
+import nodeCrypto, * as cryptoImports from 'node:crypto';
+import os, * as osImports from 'node:os';
 import { performance } from 'node:perf_hooks';
-import timers from 'node:timers';
-import timerPromises from 'node:timers/promises';
+import timers, * as timerImports from 'node:timers';
+import timerPromises, * as timerPromiseImports from 'node:timers/promises';
 
 export type GuardRule =
   /** Shows the workflow's time. */
@@ -33,6 +33,19 @@ const USE_RANDOM = 'flow.random(), or a step if the value must be secret';
 const TIMERS = ['setTimeout', 'setInterval', 'setImmediate'];
 const KEY_GENERATORS = ['generateKey', 'generateKeyPair', 'generatePrime'].flatMap((name) => [name, `${name}Sync`]);
 const KEY_EXCHANGES = [nodeCrypto.ECDH, nodeCrypto.DiffieHellman, nodeCrypto.DiffieHellmanGroup];
+
+const NAMED_IMPORTS_BY_MODULE: ReadonlyMap<object, object> = new Map<object, object>([
+  [nodeCrypto, cryptoImports],
+  [os, osImports],
+  [timers, timerImports],
+  [timerPromises, timerPromiseImports],
+]);
+
+/** The function that `import { name }` gives, which a mock on the module does not change. Undefined for other owners. */
+export function namedImportOf({ owner, propertyName }: GuardedGlobal): unknown {
+  const imports = NAMED_IMPORTS_BY_MODULE.get(owner);
+  return imports && Reflect.get(imports, propertyName);
+}
 
 /** Call it for each installation, because fake timers replace some of the owners. */
 export function listGuardedGlobals(): readonly GuardedGlobal[] {

@@ -1,4 +1,5 @@
 // The global guard gives workflow code its own time, reports its nondeterministic calls, and leaves other code alone.
+import { execFileSync } from 'node:child_process';
 import nodeCrypto, { randomUUID, randomUUIDv7 } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { uptime } from 'node:os';
@@ -286,6 +287,45 @@ it('a later installation also guards the functions of fake timers', async () => 
 
   expect(result).toBe(WORKFLOW_MS);
   vi.useRealTimers();
+});
+
+it('a mock that was there before the guard still shows its calls', async () => {
+  release();
+  const ofNode = mock.method(Math, 'random', () => 0.25);
+  const counting = Object.assign(() => (counting.callCount += 1), { callCount: 0 });
+  vi.stubGlobal('fetch', counting);
+  release = systemGlobalGuard.install();
+  onTestFinished(() => {
+    ofNode.mock.restore();
+    vi.unstubAllGlobals();
+  });
+
+  Math.random();
+  await fetch('http://127.0.0.1');
+
+  expect((Math.random as typeof ofNode).mock.callCount()).toBe(1);
+  expect(Reflect.get(fetch, 'callCount')).toBe(1);
+});
+
+it.each([
+  { when: 'before', steps: 'enable(); const release = install(); release();' },
+  { when: 'after', steps: 'const release = install(); enable(); release();' },
+])('fake timers that begin $when the guard do not stay in named imports', ({ steps }) => {
+  // Vitest gives a test file no real named imports.
+  const program = `
+    import { mock } from 'node:test';
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { systemGlobalGuard } from '${new URL('../../../../src/system/determinism/global-guard.ts', import.meta.url).href}';
+    const { install } = systemGlobalGuard;
+    const enable = () => mock.timers.enable({ apis: ['setTimeout'] });
+    const original = sleep;
+    ${steps}
+    mock.timers.reset();
+    console.log(sleep === original);`;
+
+  const output = execFileSync(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', program]);
+
+  expect(String(output)).toContain('true');
 });
 
 it('a function that a module keeps while the globals are guarded stays guarded', async () => {
