@@ -146,7 +146,8 @@ function wrapAbort(): Restore {
 /** Without an argument, these methods read the clock. `format` is a getter that returns a bound function. */
 function wrapDateFormats(): Restore[] {
   if (typeof Intl === 'undefined') return [];
-  const { prototype } = Intl.DateTimeFormat;
+  // A test's stub may be an arrow function.
+  const { prototype = {} } = Intl.DateTimeFormat as { readonly prototype?: object };
   const getFormat = Reflect.getOwnPropertyDescriptor(prototype, 'format')?.get as (() => Method) | undefined;
   // The class of fake timers has no such getter, and reads their clock.
   if (getFormat === undefined) return [];

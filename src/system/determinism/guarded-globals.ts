@@ -49,7 +49,8 @@ export function namedImportOf({ owner, propertyName }: GuardedGlobal): unknown {
 
 /** Call it for each installation, because fake timers replace some of the owners. */
 export function listGuardedGlobals(): readonly GuardedGlobal[] {
-  const { crypto } = globalThis;
+  // A test's stub may lack any part.
+  const crypto = globalThis.crypto as Partial<typeof globalThis.crypto> | undefined;
   return [
     ...guard(Date, 'Date.', ['now'], 'flow.now()', { kind: 'clock', at: (ms) => ms }),
     ...listTemporalClocks(),
@@ -66,7 +67,7 @@ export function listGuardedGlobals(): readonly GuardedGlobal[] {
     ...guard(nodeCrypto, 'crypto.', ['randomInt'], USE_RANDOM, ALL_CALLS),
     ...guard(nodeCrypto, 'crypto.', KEY_GENERATORS, 'a step', ALL_CALLS),
     ...KEY_EXCHANGES.flatMap(({ prototype }) => guard(prototype, '', ['generateKeys'], 'a step', ALL_CALLS)),
-    ...guard(crypto.subtle, 'crypto.subtle.', ['generateKey'], 'a step', ALL_CALLS),
+    ...guard(crypto?.subtle, 'crypto.subtle.', ['generateKey'], 'a step', ALL_CALLS),
 
     ...[globalThis, timers, timerPromises].flatMap((owner) => guard(owner, '', TIMERS, 'flow.sleep()', OWN_CALLS)),
     ...guard(timerPromises.scheduler, 'scheduler.', ['wait', 'yield'], 'flow.sleep()', OWN_CALLS),
@@ -94,12 +95,13 @@ function listTemporalClocks(): GuardedGlobal[] {
 }
 
 function guard(
-  owner: object,
+  owner: object | undefined,
   prefix: string,
   names: readonly string[],
   deterministicAlternative: string,
   rule: GuardRule,
 ): GuardedGlobal[] {
+  if (owner === undefined) return [];
   return names
     .filter((name) => typeof Reflect.get(owner, name) === 'function')
     .map((name) => ({ owner, propertyName: name, expression: `${prefix}${name}()`, deterministicAlternative, rule }));

@@ -289,6 +289,20 @@ it('a later installation also guards the functions of fake timers', async () => 
   vi.useRealTimers();
 });
 
+it.each([
+  { name: 'crypto', lack: 'subtle', stub: { randomUUID: () => 'id' } },
+  { name: 'crypto', lack: 'a value', stub: undefined },
+  { name: 'Intl', lack: 'a class', stub: { DateTimeFormat: () => ({ resolvedOptions: () => ({ timeZone: 'UTC' }) }) } },
+])('the guard works beside a stub of $name without $lack', async ({ name, stub }) => {
+  release();
+  vi.stubGlobal(name, stub);
+  onTestFinished(() => void vi.unstubAllGlobals());
+
+  release = systemGlobalGuard.install();
+
+  expect((await turnOf(() => Math.random())).calls).toHaveLength(1);
+});
+
 it('a mock that was there before the guard still shows its calls', async () => {
   release();
   const ofNode = mock.method(Math, 'random', () => 0.25);
