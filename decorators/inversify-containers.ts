@@ -14,7 +14,9 @@ export interface PlannedBinding {
   readonly forgetFailure?: () => void;
 }
 
-interface Injection {
+export interface Injection {
+  /** The token, or a `LazyServiceIdentifier`. */
+  readonly value?: unknown;
   readonly name?: PropertyKey | undefined;
   readonly tags?: ReadonlyMap<PropertyKey, unknown>;
 }

@@ -5,6 +5,7 @@ import {
   type Binding,
   type BindingNode,
   type ContainerServices,
+  type Injection,
   type PlanCacheSubscriber,
   type ServiceNode,
 } from './inversify-containers.js';
@@ -79,7 +80,7 @@ export class PlanInspection implements PlanCacheSubscriber {
     if (binding.serviceIdentifier === this.#deliveryToken) return true;
     return (
       BINDING_TYPES_WITHOUT_CONTEXT.has(binding.type) &&
-      dependenciesOf(node).every(({ service }) => this.#inspectService(service))
+      dependenciesOf(node).every(({ service, injectedAs }) => !isLazy(injectedAs) && this.#inspectService(service))
     );
   }
 
@@ -97,6 +98,11 @@ export class PlanInspection implements PlanCacheSubscriber {
     }
     return deactivationService.get(this.#handlerToken) !== undefined;
   }
+}
+
+/** Like a constraint, a `LazyServiceIdentifier` may choose by the tenant. No other token is an object. */
+function isLazy(injection: Injection | undefined): boolean {
+  return typeof injection?.value === 'object';
 }
 
 function hasPreDestroy({ classMetadata }: BindingNode): boolean {

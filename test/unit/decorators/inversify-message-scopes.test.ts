@@ -42,11 +42,23 @@ class Connection {
   }
 }
 
-/** Inversify evaluates it for each plan. */
-const PLAN_COUNTER = new LazyServiceIdentifier(() => {
-  planCount++;
-  return 'plan counter';
-});
+const PLAN_COUNTER = 'plan counter';
+const IS_PLUGIN = Symbol.for('@inversifyjs/plugin/isPlugin');
+
+/** Inversify looks up the bindings of each injected token for each plan. */
+class PlanCounterPlugin {
+  readonly [IS_PLUGIN] = true;
+
+  constructor(_container: Container, { bindingService }: { bindingService: { get(token: unknown): unknown } }) {
+    const get = bindingService.get.bind(bindingService);
+    bindingService.get = (token) => {
+      if (token === PLAN_COUNTER) planCount++;
+      return get(token);
+    };
+  }
+
+  load(): void {}
+}
 
 @Handler({ subscription: 'billing', redelivery: { maxDeliveries: 1 } })
 class Billing {
@@ -69,6 +81,7 @@ class Billing {
 
 beforeEach(() => {
   container = new Container();
+  container.register(PlanCounterPlugin as never);
   container.bind(Session).toSelf().inRequestScope();
   container.bind(Connection).toSelf().inRequestScope();
   instances = [];
@@ -201,6 +214,34 @@ describe('a message scope', () => {
 
     expect(instances.map((each) => each[token])).toEqual(['old', 'old', 'old', 'new', 'new', 'old']);
   });
+
+  it.each(['a constructor', 'a property', 'a resolved value'])(
+    'asks a lazy identifier of %s again for each message',
+    async (place) => {
+      let tenant = 'old';
+      const ofTenant = new LazyServiceIdentifier<string>(() => tenant);
+      @injectable()
+      class ByConstructor {
+        constructor(@inject(ofTenant) readonly name: string) {}
+      }
+      @injectable()
+      class ByProperty {
+        @inject(ofTenant) readonly name!: string;
+      }
+      for (const name of ['old', 'new']) container.bind(name).toConstantValue(name);
+      const bank = container.bind('bank');
+      if (place === 'a resolved value') bank.toResolvedValue((name: string) => ({ name }), [ofTenant]);
+      else bank.to(place === 'a constructor' ? ByConstructor : ByProperty);
+      const kit = await start();
+      await handleInTurn(kit, 'a', 'b', 'c');
+      tenant = 'new';
+      await handleInTurn(kit, 'd', 'e');
+
+      expect(instances.map((each) => each.bank)).toMatchObject(
+        ['old', 'old', 'old', 'new', 'new'].map((name) => ({ name })),
+      );
+    },
+  );
 
   it('follows a rebind, and disposes a request-scoped service that was bound later', async () => {
     const kit = await start();
