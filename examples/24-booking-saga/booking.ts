@@ -42,6 +42,7 @@ export function bookingWorkflows(bank: Bank, airline: Airline) {
       }
 
       async function checkIn(step: ExtendedStep) {
+        if (step.isRollbackPending) await airline.waitForOpenRequests();
         if (await airline.isCheckedIn(flow.id)) return undefined;
         // A cancellation repeats the step to learn its result, and that attempt must not check anyone in.
         return step.isRollbackPending ? poison('not checked in') : airline.checkIn(flow.id);

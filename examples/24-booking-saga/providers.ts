@@ -12,6 +12,8 @@ export interface Airline {
   release(seat: string, idempotencyKey: string): Promise<void>;
   checkIn(bookingId: string): Promise<void>;
   isCheckedIn(bookingId: string): Promise<boolean>;
+  /** Waits as long as the client's timeout, because a crashed worker's request may still be on its way. */
+  waitForOpenRequests(): Promise<void>;
 }
 
 export class FakeBank implements Bank {
@@ -70,4 +72,7 @@ export class FakeAirline implements Airline {
   async isCheckedIn(bookingId: string): Promise<boolean> {
     return this.checkedIn.has(bookingId);
   }
+
+  /** The fake answers each request at once. */
+  async waitForOpenRequests(): Promise<void> {}
 }

@@ -24,8 +24,10 @@ type CheckoutClass = new (payments: PaymentService) => {
   run(flow: ExtendedFlow, order: { id: string; cents: number }): Promise<void>;
 };
 
-export const loadCheckout = (ship: () => unknown = () => undefined) =>
-  (loadRecipe('payments', 'checkout.ts', { ship, hasShipped: () => false }) as { Checkout: CheckoutClass }).Checkout;
+export function loadCheckout(ship: () => unknown = () => undefined): CheckoutClass {
+  const declared = { ship, hasShipped: () => false, waitForRequestTimeout: () => undefined };
+  return (loadRecipe('payments', 'checkout.ts', declared) as { Checkout: CheckoutClass }).Checkout;
+}
 
 export type Shop = Awaited<ReturnType<typeof createShop>>;
 

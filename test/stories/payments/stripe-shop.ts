@@ -33,7 +33,8 @@ export async function openStripeCheckout() {
     return warehouse.hasStock || poison('out of stock');
   };
   const hasShipped = () => warehouse.isShipped;
-  const { Checkout } = loadRecipe('payments', 'checkout.ts', { ship, hasShipped }) as { Checkout: ServiceClass };
+  const declared = { ship, hasShipped, waitForRequestTimeout: () => undefined };
+  const { Checkout } = loadRecipe('payments', 'checkout.ts', declared) as { Checkout: ServiceClass };
   await fleet.deploy({ ...running(Checkout), resolve: () => new Checkout(payments), status: false });
   return {
     ...shop,

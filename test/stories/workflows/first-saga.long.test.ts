@@ -1,8 +1,9 @@
 // The saga of docs/guides/workflows/sagas.md, as it is printed, against providers that keep their records outside the workers.
-import { hours, minutes } from 'pulsework';
+import { hours, minutes, seconds, type Clock } from 'pulsework';
 import { checkSaga, type SagaScenario } from 'pulsework/testing';
 import type { WorkflowClass, WorkflowClient } from 'pulsework/workflow';
 import { expect, it } from 'vitest';
+import { sleep } from '../../../src/core/base/async/waits.js';
 import { loadRecipe } from '../support/runbook-commands.js';
 import { running, startFleet } from '../support/story.js';
 
@@ -10,6 +11,8 @@ const ID = 'A-1';
 const INPUT = { cents: 4_000 };
 const SHIPPED = ['charge', 'ship', 'mail'];
 const REFUNDED = ['charge', 'refund'];
+/** Just within the timeout of the guide's client. */
+const SLOW_REQUEST_MS = seconds(44);
 
 type Operation = 'charge' | 'refund' | 'ship' | 'mail';
 type Fault = 'is down' | 'loses its answer';
@@ -17,6 +20,10 @@ type Fault = 'is down' | 'loses its answer';
 /** The bank and the courier forget every key, so only the saga's lookups keep them from acting twice. */
 class Providers {
   readonly ledger: Operation[] = [];
+  /** Without a clock, a wait ends at once. */
+  clock: Clock | undefined;
+  slowOperation: Operation | undefined;
+  hasOpenRequest = false;
   readonly #mailKeys = new Set<string>();
   #outage: { readonly operation: Operation; readonly fault: Fault } | undefined;
   #isUnreachable = false;
@@ -44,6 +51,19 @@ class Providers {
     this.#connect();
   }
 
+  async sleep(ms: number): Promise<void> {
+    if (this.clock !== undefined) await sleep(this.clock, ms);
+  }
+
+  /** A slow request takes effect even if its sender has crashed since. */
+  async request(operation: Operation): Promise<void> {
+    if (operation === this.slowOperation) {
+      this.hasOpenRequest = true;
+      await this.sleep(SLOW_REQUEST_MS);
+    }
+    this.perform(operation);
+  }
+
   mail(key: string): void {
     this.#connect();
     if (this.#mailKeys.has(key)) return;
@@ -64,8 +84,8 @@ function createShop() {
   const saga = loadRecipe('sagas', 'saga.ts', {
     bank: {
       findUnrefunded: () => (providers.has('charge') && !providers.has('refund') ? 'payment-1' : undefined),
-      charge() {
-        providers.perform('charge');
+      async charge() {
+        await providers.request('charge');
         return { paymentId: 'payment-1' };
       },
       isRefunded: () => providers.has('refund'),
@@ -73,12 +93,13 @@ function createShop() {
     },
     courier: {
       findParcel: () => (providers.has('ship') ? 'parcel-1' : undefined),
-      ship() {
-        providers.perform('ship');
+      async ship() {
+        await providers.request('ship');
         return { parcelId: 'parcel-1' };
       },
     },
     sendMail: (_orderId: string, _parcelId: string, key: string) => providers.mail(key),
+    sleep: (ms: number) => providers.sleep(ms),
   }) as { Order: WorkflowClass<typeof INPUT> };
   const { withdraw } = loadRecipe('sagas', 'withdraw.ts', {}, { './saga.js': saga }) as {
     withdraw: (workflows: WorkflowClient, orderId: string) => Promise<string>;
@@ -143,6 +164,7 @@ it.each([
   async ({ operation, fault, answer, status, ledger }) => {
     const { providers, Order, withdraw } = createShop();
     const fleet = await startFleet(running(Order), { strict: true });
+    providers.clock = fleet.clock;
     providers.failAt(operation, fault);
     await fleet.workflows.start(Order, { id: ID, input: INPUT });
     // A refund needs a cancellation during the cooling-off period.
@@ -152,6 +174,30 @@ it.each([
     await fleet.advanceBy(hours(4));
     providers.recover();
     await fleet.advanceBy(minutes(15));
+
+    expect(await fleet.workflows.describe(Order, ID)).toMatchObject({ status });
+    expect(providers.ledger).toEqual(ledger);
+  },
+);
+
+it.each([
+  { operation: 'charge', afterMs: 0, status: 'cancelled', ledger: REFUNDED },
+  { operation: 'ship', afterMs: hours(1), status: 'completed', ledger: SHIPPED },
+] as const)(
+  "a withdrawn order is $status if a crashed worker's slow $operation takes effect after the takeover",
+  async ({ operation, afterMs, status, ledger }) => {
+    const { providers, Order, withdraw } = createShop();
+    const fleet = await startFleet(running(Order));
+    providers.clock = fleet.clock;
+    providers.slowOperation = operation;
+    await fleet.workflows.start(Order, { id: ID, input: INPUT });
+    await fleet.advanceBy(afterMs + seconds(1));
+    expect(providers.hasOpenRequest).toBe(true);
+
+    expect(await withdraw(fleet.workflows, ID)).toBe('requested');
+    for (const worker of fleet.workers) worker.crash();
+    await fleet.worker(1).restart();
+    await fleet.advanceBy(minutes(5));
 
     expect(await fleet.workflows.describe(Order, ID)).toMatchObject({ status });
     expect(providers.ledger).toEqual(ledger);

@@ -87,6 +87,9 @@ export class Courier {
   async findParcel(_orderId: string, _signal: AbortSignal): Promise<string | undefined> {
     return undefined;
   }
+
+  // A real one waits as long as its client's timeout, because a crashed worker's request may still be on its way.
+  async waitForOpenRequests(_signal: AbortSignal): Promise<void> {}
 }
 `,
   'src/shipping.ts': `import { inject } from 'inversify';
@@ -123,9 +126,10 @@ export class Shipping {
   }
 
   private async ship(orderId: string, { idempotencyKey, signal, isRollbackPending }: ExtendedStep) {
+    if (!isRollbackPending) return this.courier.ship(orderId, idempotencyKey, signal);
     // A cancellation repeats the step to learn its result, and that attempt must not ship the order.
-    if (isRollbackPending) return (await this.courier.findParcel(orderId, signal)) ?? poison('not shipped');
-    return this.courier.ship(orderId, idempotencyKey, signal);
+    await this.courier.waitForOpenRequests(signal);
+    return (await this.courier.findParcel(orderId, signal)) ?? poison('not shipped');
   }
 }
 `,
@@ -255,6 +259,7 @@ function newScenario(): SagaScenario {
     cancel: async (bookingId) => void bookings.delete(bookingId),
     ship: async (_orderId, idempotencyKey) => add(parcels, idempotencyKey),
     findParcel: async () => [...parcels][0],
+    waitForOpenRequests: async () => undefined,
   };
   const resolveShipping = () => new Shipping(courier);
   return {
