@@ -112,7 +112,7 @@ export function openShop({ namespace, databaseUrl, bankUrl, providerUrl }: ShopS
       await flow.sleep('cooling off', seconds(1));
       await flow.child(pack, orderId);
       // Without a timeout, a reply that is suppressed leaves the workflow unfinished.
-      await flow.step('ship', { topic: shipments, input: { orderId } });
+      await flow.step('ship', { topic: shipments, input: { orderId } }, { compensate: 'impossible' });
     },
   });
 
