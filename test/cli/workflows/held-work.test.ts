@@ -43,7 +43,7 @@ describe('a cancellation', () => {
     expect(stderr).toMatch(/^warning: 1 failing step \("take-payment"\) may have moved money.*may not undo that.*\n$/);
     expect(stderr).toContain(`the idempotency key ${idempotencyKey}.`);
     expect(warnings()).toMatchObject([
-      { level: 'warn', message: expect.stringContaining("onCancel: 'rerun'"), fields: { idempotencyKey } },
+      { level: 'warn', message: expect.stringContaining("compensate: 'impossible'"), fields: { idempotencyKey } },
     ]);
   });
 

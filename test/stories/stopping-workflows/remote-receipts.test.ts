@@ -279,7 +279,7 @@ describe("a stopped run whose remote charge has begun, and has onCancel: 'stop'"
 
     const loggedKeys = fleet.logs.flatMap(({ fields }) => fields['idempotencyKey'] ?? []);
     expect([await outcome(), loggedKeys]).toEqual([['cancelled', 1, 0], [...charged]]);
-    expect(fleet.logs.flatMap(({ message }) => /onCancel: '\w+'/.exec(message) ?? [])).toEqual(["onCancel: 'rerun'"]);
+    expect(fleet.logs.flatMap(({ message }) => /onCancel: '\w+'/.exec(message) ?? [])).toEqual(["onCancel: 'stop'"]);
   });
 
   it.each([2, 4])('stops asking at a failure reply, and names the key (%i attempts)', async (maxDeliveries) => {

@@ -9,7 +9,7 @@ const HOLDS = { redelivery: { maxDeliveries: 1 }, onExhausted: 'hold', compensat
 
 async function start(body: (flow: ExtendedFlow, shop: Shop) => Promise<unknown>) {
   const shop = new Shop();
-  shop.silent.add('mail').add('text');
+  shop.silent.add('mail').add('text').add('ship');
   const order = await startOrder(workflow('order', (flow) => body(flow, shop)));
   const stuckNames = async () => stuckStepsOf(await order.handle().history()).map(({ stepName }) => stepName);
   return { shop, stuckNames, ...order };
@@ -33,6 +33,29 @@ it('a step that a cancellation has dropped cannot be marked beside a failed comp
   expect(await statusAfter(minutes(1))).toBe('stuck');
   expect(await stuckNames()).toEqual(['charge']);
   await expect(fleet.workflows.markFailed('order', 'A', 'mail')).rejects.toThrow('has no stuck step "mail"');
+});
+
+it("the log advises 'impossible' for a dropped shipment, which then stays held through a cancellation", async () => {
+  async function cancelHeldShipment(options: { readonly compensate?: 'impossible' }) {
+    const { shop, fleet, handle, statusAfter } = await start(async (flow, each) => {
+      await each.book(flow, 'charge');
+      await flow.step('ship', each.call('ship'), { redelivery: { maxDeliveries: 1 }, onExhausted: 'hold', ...options });
+    });
+    await handle().cancel();
+    await statusAfter(minutes(1));
+    const warnings = fleet.logs.filter(({ message }) => message.includes('does not undo a step'));
+    return { shop, handle, statusAfter, warnings };
+  }
+  const { warnings } = await cancelHeldShipment({});
+  expect(warnings).toMatchObject([{ message: expect.stringContaining("compensate: 'impossible'") }]);
+
+  const advised = await cancelHeldShipment({ compensate: 'impossible' });
+  advised.shop.silent.clear();
+  await advised.handle().resume();
+
+  expect(await advised.statusAfter(minutes(1))).toBe('completed');
+  expect(advised.shop.effects).toEqual(['charge', 'ship']);
+  expect(advised.warnings).toEqual([]);
 });
 
 it("a step that a scope's deadline has dropped is not listed beside a later held step", async () => {
