@@ -304,6 +304,35 @@ describe('a child that has shipped', () => {
     expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship']]);
   });
 
+  it('logs the cancellation that it has left unread', async () => {
+    const { fleet, handle, statusAfter } = await startSaga((flow) => flow.child('shipping', null));
+
+    await handle().cancel();
+    await statusAfter();
+
+    expect(fleet.logs.filter(({ message }) => message.includes('did not act on a cancellation'))).toMatchObject([
+      { level: 'warn', fields: { workflow: 'shipping' } },
+    ]);
+  });
+
+  it('keeps the attribute that makes release 2.0.0 ask an operator, if it continues as new', async () => {
+    const shop = new Shop();
+    const shipping = workflow('shipping', (flow) =>
+      flow.run === 1 ? ship(flow, shop).then(() => flow.continueAsNew(null)) : flow.sleep('transit', hours(1)),
+    );
+    const order = workflow('order', async (flow) => {
+      await shop.book(flow, 'charge');
+      await flow.child(shipping, null, { id: 'S' });
+      throw flow.failure('no invoice');
+    });
+    const { fleet, statusAfter } = await startOrder(order, shipping);
+
+    const child = await fleet.workflows.describe(shipping, 'S');
+
+    expect(child?.attributes).toHaveProperty(['pulsework.compensations']);
+    expect([await statusAfter(), shop.effects]).toEqual(['failed', ['charge', 'ship']]);
+  });
+
   it("does not commit a parent for which it is 'unnecessary'", async () => {
     const { shop, handle, statusAfter } = await startSaga(async (flow) => {
       await flow.child('shipping', null, UNNECESSARY);
