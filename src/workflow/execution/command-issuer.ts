@@ -54,7 +54,7 @@ export class CommandIssuer {
     const refused = isAlwaysAccepted(work) ? undefined : this.#refuse(name, work, scope);
     if (refused !== undefined) return refused;
     if (work.command !== 'patched') this.#host.patches.skipRemoved?.();
-    const command = this.#commandList.add(name, work);
+    const command = this.#commandList.add(name, work, scope);
     if (command.word === 'impossible') this.#format.require('pointOfNoReturn');
     command.scope = scope;
     command.turn = this.#host.turn;

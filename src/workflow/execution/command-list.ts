@@ -12,12 +12,13 @@ import {
 import type { PromiseScope } from '../../ports/workflow/nondeterminism-detector.js';
 import { describeCall, describeCommand, type Command, type CommandContext } from './command.js';
 import type { WorkflowCommandSpec } from './command-specs.js';
+import type { CancellationScope } from './cancellation-scope.js';
 import { ChildCommand } from './commands/child.js';
 import { CollectCommand } from './commands/collect.js';
 import { PublishCommand } from './commands/publish.js';
 import { StepCommand } from './commands/step.js';
 import { PatchCommand, SignalCommand, SleepCommand } from './commands/waits.js';
-import { withRecordedRerun } from './step-defaults.js';
+import { withRecordedFinish, withRecordedRerun } from './step-defaults.js';
 import { endsBlockedRun } from './turns.js';
 import { recordedUndoSpec } from './sagas/compensation-words.js';
 
@@ -96,9 +97,9 @@ export class CommandList {
     return this.#host.promises.leaf(() => this.#construct(name, work), promiseOf);
   }
 
-  add(name: string, work: WorkflowCommandSpec): Command {
+  add(name: string, work: WorkflowCommandSpec, scope: CancellationScope | undefined): Command {
     const recorded = this.recorded[this.all.length];
-    const command = this.create(name, recorded === undefined ? work : this.#withRecordedFacts(work, recorded));
+    const command = this.create(name, recorded === undefined ? work : this.#withRecordedFacts(work, recorded, scope));
     if (recorded !== undefined) this.#compare(command, recorded);
     if (work.command === 'signal' && work.condition !== undefined) this.hasConditions = true;
     if (command.compensate !== undefined) this.hasCompensate = true;
@@ -108,11 +109,16 @@ export class CommandList {
   }
 
   /** The journal decides what a deploy cannot change about a command that has begun. */
-  #withRecordedFacts(work: WorkflowCommandSpec, recorded: CommandEntry): WorkflowCommandSpec {
+  #withRecordedFacts(
+    work: WorkflowCommandSpec,
+    recorded: CommandEntry,
+    scope: CancellationScope | undefined,
+  ): WorkflowCommandSpec {
     const wasCompensated = this.#compensated.has(recorded.at);
     if (work.command === 'step') {
       const undo = recordedUndoSpec(work.step.word, recorded, wasCompensated);
-      return { ...work, step: withRecordedRerun(undo ? { ...work.step, ...undo } : work.step, recorded) };
+      const step = withRecordedRerun(undo ? { ...work.step, ...undo } : work.step, recorded);
+      return { ...work, step: scope?.isWithinCleanup === true ? step : withRecordedFinish(step, recorded) };
     }
     if (work.command !== 'child' || recorded.child === undefined) return work;
     const undo = recordedUndoSpec(work.child.word, recorded, wasCompensated);

@@ -34,6 +34,12 @@ export function withRecordedRerun(step: StepSpec, { rerunsOnCancel }: CommandEnt
   return rerunsOnCancel === true && rerunsByDefault(step) ? { ...step, onCancel: 'rerun', rerunsOnCancel } : step;
 }
 
+/** The same for `onCancel: 'finish'` and `'impossible'`. Do not call it in a cleanup scope, which marks all its steps. */
+export function withRecordedFinish(step: StepSpec, { isCleanup }: CommandEntry): StepSpec {
+  if (isCleanup !== true || step.word !== 'impossible' || step.onCancel !== undefined) return step;
+  return { ...step, onCancel: 'finish', rerunsOnCancel: true, isCleanup };
+}
+
 /** A remote step gets no default, because its timeout also covers the time in a backlog. */
 function withDefaultTimeout(step: StepSpec, defaultMs: number | undefined): StepSpec {
   if (defaultMs === undefined || step.remote !== undefined) return step;

@@ -1,5 +1,5 @@
 // The deploys that the manual advises for sagas must not block a run that a stop has reached before them.
-import { days, hours, minutes, seconds } from 'pulsework';
+import { days, hours, minutes, poison, seconds } from 'pulsework';
 import type { ExtendedFlow } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
 import { running } from '../../stories/support/story.js';
@@ -45,6 +45,39 @@ describe("a deploy that removes onCancel: 'rerun' from a step with `compensate`"
     expect(shop.effects).toEqual(['charge', 'undo charge']);
   });
 });
+
+describe.each(['rerun', 'finish'] as const)(
+  "a deploy that gives 'impossible' to a step with onCancel: %s",
+  (onCancel) => {
+    const before = { compensate: () => poison('has shipped'), onCancel } as const;
+
+    it.each([
+      { stop: 'cancellation', after: { compensate: 'impossible' }, status: 'completed' },
+      { stop: 'grace period', after: { compensate: 'impossible', onCancel }, status: 'failed' },
+    ] as const)('does not refund a run that waits for its shipment after a $stop', async ({ stop, after, status }) => {
+      const shop = new Shop();
+      const limits = stop === 'grace period' ? { timeoutMs: seconds(20), graceMs: seconds(20) } : {};
+      const order = (options: typeof before | typeof after) =>
+        workflow(
+          'order',
+          async (flow) => {
+            await shop.book(flow, 'charge');
+            await flow.step('ship', shop.call('ship'), options);
+          },
+          limits,
+        );
+      shop.silent.add('ship');
+      const { fleet, handle, statusAfter } = await startOrder(order(before));
+      if (stop === 'cancellation') await handle().cancel();
+      await statusAfter(minutes(1));
+
+      await fleet.deploy(running(order(after)));
+      shop.silent.clear();
+
+      expect([await statusAfter(minutes(10)), shop.effects]).toEqual([status, ['charge', 'ship']]);
+    });
+  },
+);
 
 describe('a deploy that adds `compensate` to `flow.child`', () => {
   it('undoes a child that had completed in spite of the cancellation', async () => {

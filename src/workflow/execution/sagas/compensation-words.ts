@@ -41,7 +41,9 @@ export function recordedUndoSpec(
   if (wasCompensated) return { word: declared, compensate: STAND_IN_BY_WORD[declared] };
   // A child has no attempts to repeat, and `AwaitedChildren` knows whether a stop has waited for it.
   if (recorded.command === 'child') return undefined;
-  const hasAwaitedResult = recorded.rerunsByDefault === true;
+  // The journal does not say whether these steps had a compensation. A run must keep waiting for its shipment.
+  const mayHaveAwaitedResult = recorded.rerunsOnCancel === true || recorded.isCleanup === true;
+  const hasAwaitedResult = recorded.rerunsByDefault === true || (mayHaveAwaitedResult && declared === 'impossible');
   const compensate = hasAwaitedResult ? { ...STAND_IN_BY_WORD[declared], neverRuns: true } : undefined;
   return { word: declared, compensate };
 }
