@@ -110,6 +110,25 @@ describe('waiting runs', () => {
     },
   );
 
+  test('the fix for a random value puts the correction first, because a patch would keep the call', async () => {
+    const corrected = running(ship((flow) => (flow.random(), steps('scan', 'pack')(flow))));
+    const fleet = await startFleet(scanning);
+    await fleet.workflows.start('ship', { id: 'a', input: {} });
+    await fleet.settled();
+    const finding = {
+      message: expect.stringContaining('use flow.random()'),
+      fix: expect.stringMatching(/^make the correction that the error names/),
+    };
+
+    expect(await findingsOf(fleet, drawing)).toMatchObject([{ status: 'error', ...finding }]);
+    expect(await findingsOf(fleet, corrected)).toEqual([]);
+
+    await fleet.deploy(drawing);
+    await fleet.workflows.signal('ship', 'a', 'paid');
+    await fleet.advanceBy(seconds(30));
+    expect(await findingsOf(fleet, drawing)).toMatchObject([{ status: 'warning', ...finding }]);
+  });
+
   test('a waiting run changes its price after a patch is retired too early, as predicted', async () => {
     const before = running(ship((flow) => (flow.patched('check') ? 200 : 100), current));
     const after = running(ship(() => 200, { patches: { retired: ['check'] } }));

@@ -27,6 +27,8 @@ type Wording = readonly [
   fix?: string,
 ];
 
+// A patch or a version keeps the old code, so it does not help a run that the old code blocks.
+const CORRECT_FIRST = 'make the correction that the error names; if it names none';
 const KEEP_VERSION = 'register the version until nothing needs it';
 const KEEP_KEY = 'give "workflowCodec" the key that wrote them';
 const KEEP_TYPE = 'keep its definition until its runs have ended and its schedules are deleted';
@@ -36,13 +38,13 @@ const WORDING_BY_KIND: Readonly<Record<RunSubject['kind'], (words: Words) => Wor
     'workflows',
     'error',
     `${runs} of ${workflow} would block: ${cause}`,
-    'put the change behind flow.patched(), or add a version',
+    `${CORRECT_FIRST}, put the change behind flow.patched(), or add a version`,
   ],
   'stays-blocked': ({ runs, workflow, cause }) => [
     'workflows',
     'warning',
     `${runs} of ${workflow} would stay blocked: ${cause}`,
-    'put the change that blocked them behind flow.patched(), or terminate them',
+    `${CORRECT_FIRST}, put the change that blocked them behind flow.patched(), or terminate them`,
   ],
   unblocks: ({ runs, workflow }) => ['workflows', 'info', `${runs} of ${workflow} that are blocked would replay again`],
   'crashed-workers': ({ runs, workflow }) => [
