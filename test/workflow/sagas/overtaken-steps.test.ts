@@ -38,7 +38,7 @@ describe.each([
     const { shop, status, question, replay } = await stopWhileShipping({ isInChild });
 
     expect([status, shop.effects]).toEqual(['stuck', ['charge', 'ship']]);
-    expect(await question()).toContain('has finished');
+    expect(await question()).toContain('It has finished, and the saga waits for the answer.');
     expect(await question()).toContain('It had, so keep the order: run "pulsework workflows retry --force order A"');
     await replay();
   });

@@ -174,6 +174,28 @@ describe('a stop during the step', () => {
     expect(shop.effects.slice(-2)).toEqual(['undo capture', 'undo charge']);
   });
 
+  it.each([
+    { result: 'succeeds', isDeclined: false, status: 'failed', undone: [] },
+    { result: 'has no effect', isDeclined: true, status: 'cancelled', undone: ['undo insure', 'undo charge'] },
+  ])('delays the rollback of a scope beside the step, which then $result', async ({ isDeclined, status, undone }) => {
+    const { shop, handle, statusAfter, replay } = await startSaga(
+      (flow, each) => {
+        const insure = () => each.book(flow, 'insure').then(() => flow.signal('confirmed'));
+        return flow.all([ship(flow, each), flow.scope('extras', insure)]);
+      },
+      ['ship'],
+    );
+    await handle().cancel();
+    await statusAfter(minutes(5));
+    expect(shop.effects).toEqual(['charge', 'ship', 'insure']);
+
+    shop.silent.clear();
+    if (isDeclined) shop.declining.add('ship');
+
+    expect([await statusAfter(), shop.effects]).toEqual([status, ['charge', 'ship', 'insure', ...undone]]);
+    await replay();
+  });
+
   it('is seen by the attempt that follows a crash', async () => {
     const { shop, fleet, statusAfter } = await startSaga((flow, each) =>
       flow.step(

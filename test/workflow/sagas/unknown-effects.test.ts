@@ -73,6 +73,7 @@ describe.each(CASES)('a step that $name', ({ body, options, end }) => {
     const { shop, handle, statusAfter, question, format, replay } = await startShipping(body, options);
     expect(await statusAfter(minutes(15))).toBe('stuck');
     expect(await question()).toContain(`idempotency key ${shop.keyOf('ship')}.`);
+    expect(await question()).toContain('have its effect? The saga waits for the answer. Ask');
     expect(await question()).toContain('"pulsework workflows retry order A"');
     expect(await format()).toBe(8);
     await replay();
@@ -96,6 +97,37 @@ describe.each(CASES)('a step that $name', ({ body, options, end }) => {
     expect(shop.effects).toEqual(['charge', 'ship', 'undo charge']);
     await replay();
   });
+});
+
+it('the question about a child counts its other steps in doubt', async () => {
+  const shop = new Shop();
+  shop.silent.add('ship');
+  const shipping = workflow('shipping', async (flow) => {
+    await ship(flow, shop).catch(() => ship(flow, shop));
+  });
+  const order = orderOf(shop, (flow) => flow.child(shipping, null));
+  const { statusAfter, question } = await startOrder(order, shipping);
+
+  expect(await statusAfter(minutes(30))).toBe('stuck');
+  expect(await question()).toContain("The same holds for 1 more of the child's steps.");
+});
+
+it('a step that the grace period has dropped beside a finished one needs one answer, also after a crash', async () => {
+  const courier = Promise.withResolvers<void>();
+  const { shop, fleet, statusAfter, replay } = await startShipping(
+    (flow) => flow.all([flow.step('ship', () => courier.promise), flow.step('insure', () => new Promise(() => {}))]),
+    { timeoutMs: minutes(1), graceMs: minutes(1) },
+  );
+  await statusAfter(minutes(1));
+  courier.resolve();
+  expect(await statusAfter(minutes(15))).toBe('stuck');
+  fleet.worker(1).crash();
+  await fleet.worker(1).restart();
+
+  await fleet.workflows.markFailed('order', 'A', { all: true });
+
+  expect([await statusAfter(), shop.effects]).toEqual(['cancelled', ['charge', 'undo charge']]);
+  await replay();
 });
 
 it('a timeout keeps the rollback waiting at a remote step that has no answer', async () => {
