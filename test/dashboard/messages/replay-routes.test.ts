@@ -37,6 +37,16 @@ it('a count cannot be confirmed after another has replaced it', async () => {
   expect(ledger.charge).toEqual(['k1']);
 });
 
+it('a cancellation needs no id, but must not name another replay', async () => {
+  const { board, replay } = await startOrderService();
+  const { id } = await replay({ handler: 'charge', dryRun: true });
+  const cancel = async (body: object): Promise<number> => (await callApi(board, 'replay/cancel', body)).status;
+
+  expect(await cancel({})).toBe(200);
+  expect(await cancel({ id })).toBe(200);
+  expect(await cancel({ id: 'earlier' })).toBe(409);
+});
+
 it('a count that has changed runs nothing until the new count is confirmed', async () => {
   const { confirm, call, endOfReplay, expectState, ledger } = await counted();
   await call('handler/resume', { handler: 'charge' });
