@@ -139,3 +139,26 @@ it.each([
 
   expect([await ending(), beganCancelled]).toEqual([[status, 14], status === 'cancelled']);
 });
+
+it('an overdue run does not send a barrier for each signal that it handles before its timeout', async () => {
+  let noteCount = 0;
+  const { fleet, at, start, handle } = await booking((flow) => {
+    flow.onSignal('note', () => void (noteCount += 1));
+    return flow.signal('paid');
+  });
+  await start();
+  await at(5);
+  await fleet.scale(0);
+  for (let count = 0; count < 20; count++) await handle.signal('note');
+  await at(12);
+  const countEvents = () => fleet.published('pulsework-workflow-booking').length;
+  const countBefore = countEvents();
+
+  await fleet.scale(1);
+  await at(13);
+
+  expect((await handle.describe())?.status).toBe('cancelled');
+  expect(noteCount).toBe(20);
+  // One barrier is for the start of the worker, and one is for the timeout.
+  expect(countEvents() - countBefore).toBe(2);
+});

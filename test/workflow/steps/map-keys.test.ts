@@ -161,3 +161,21 @@ it.each([
     expect(await fork.result({ timeoutMs: minutes(1) })).toEqual(files);
   }
 });
+
+it.each<{ name: string; itemOf: (id: string) => unknown; key?: (item: unknown) => string }>([
+  { name: 'an array', itemOf: (id) => [`${id}.pdf`, 1] },
+  { name: 'an object', itemOf: (id) => ({ file: `${id}.pdf`, pages: [1, null] }) },
+  { name: 'a text twice', itemOf: (id) => `${id}/${id}.pdf` },
+  { name: 'its key', itemOf: (id) => ({ file: `${id}.pdf`, open: () => id }), key: (item) => JSON.stringify(item) },
+])('a fork keeps the result of an item that has the id of the workflow in $name', async ({ itemOf, key }) => {
+  const job = define('job', async (flow) => {
+    const renderers = await flow.map('render', [itemOf(flow.id)], () => flow.id, { key });
+    return flow.step('send', () => renderers);
+  });
+  const { workflows } = await startFleet(running(job), { workers: 1 });
+  await (await workflows.start('job', { id: 'original', input: null })).result();
+
+  const fork = await workflows.fork('job', 'original', { id: 'copy', from: 'send' });
+
+  expect(await fork.result({ timeoutMs: minutes(1) })).toEqual(['original']);
+});

@@ -10,18 +10,19 @@ class BankDown extends Error {}
 interface Plan {
   readonly count?: number;
   readonly hasRule?: boolean;
+  readonly retryAfterMs?: number;
   readonly options?: StepOptions<unknown>;
 }
 
 /** Starts orders while the bank is down. */
-async function startOrders({ count = 1, hasRule = true, options }: Plan = {}) {
+async function startOrders({ count = 1, hasRule = true, retryAfterMs, options }: Plan = {}) {
   const bank = { error: new BankDown('connection refused') as Error | undefined, callTimes: [] as number[] };
   const charge = () => {
     bank.callTimes.push(fleet.clock.now());
     if (bank.error !== undefined) throw bank.error;
   };
   const order = workflow('order', (flow) => flow.step('charge', charge, { compensate: () => null, ...options }), {
-    outage: hasRule ? [{ dependency: 'bank', errors: [BankDown] }] : undefined,
+    outage: hasRule ? [{ dependency: 'bank', errors: [BankDown], retryAfterMs }] : undefined,
   });
   const fleet = await startFleet(running(order), { workers: 1 });
   for (const id of ids('order', count)) await fleet.workflows.start(order, { id, input: null });
@@ -42,6 +43,15 @@ it('a matching error uses no attempt, and shows as a stall until the dependency 
   bank.error = undefined;
   expect(await statusesAfter(minutes(6))).toEqual(['completed']);
   expect(stalls()).toEqual([]);
+});
+
+it('the first probe comes after `retryAfterMs`, and each later delay doubles', async () => {
+  const { bank, statusesAfter } = await startOrders({ retryAfterMs: seconds(10) });
+
+  await statusesAfter(seconds(75));
+
+  const [firstMs = 0] = bank.callTimes;
+  expect(bank.callTimes.map((atMs) => atMs - firstMs)).toEqual([0, seconds(10), seconds(30), seconds(70)]);
 });
 
 it('the runs that wait for one dependency share their probes and their log line', async () => {

@@ -130,6 +130,24 @@ it('only a run that began before the end of an outage waits for its events', asy
   expect(calls.mayExistFor(JOB, { createdMs: clock.now() })).toBe(false);
 });
 
+it.each<{ name: string; event: EventMessage; ageMs: number; waits: boolean }>([
+  { name: 'a start from that outage', event: { ...FOREIGN_EVENT, kind: 'start' }, ageMs: 1, waits: true },
+  { name: 'a start from after that outage', event: { ...FOREIGN_EVENT, kind: 'start' }, ageMs: 0, waits: false },
+  { name: "a client's start from that outage", event: { ...CALL, kind: 'start' }, ageMs: 1, waits: false },
+  { name: 'a signal from that outage', event: FOREIGN_EVENT, ageMs: 1, waits: false },
+])(
+  'whether a run that is younger than an outage waits for its events after $name: $waits',
+  async ({ event, ageMs, waits }) => {
+    const { calls, clock, seeOutage } = await world();
+    await seeOutage();
+
+    calls.onTopicEvent('job', event, clock.now() - ageMs);
+
+    expect(calls.mayExistFor(JOB, { createdMs: clock.now() })).toBe(waits);
+    expect(calls.mayExistFor(OTHER_JOB, { createdMs: clock.now() })).toBe(false);
+  },
+);
+
 it('the start of a worker delays only the work that was due before it', async () => {
   const { calls, clock } = await world();
 
