@@ -81,7 +81,7 @@ class Billing {
 
 beforeEach(() => {
   container = new Container();
-  container.register(PlanCounterPlugin as never);
+  container.register(PlanCounterPlugin);
   container.bind(Session).toSelf().inRequestScope();
   container.bind(Connection).toSelf().inRequestScope();
   instances = [];
