@@ -190,8 +190,8 @@ function billing({ style, row }: Application, services: Services, surroundings: 
     if (!Array.isArray(input)) return charge(input, injected);
     // A batch that throws runs again in halves, so it must throw before it has any effect.
     for (const order of input) callBank(order);
-    const outcomes = [];
-    for (const order of input) outcomes.push(await charge(order, injected));
+    const outcomes = new Map<Order, Awaited<ReturnType<typeof charge>>>();
+    for (const order of input) outcomes.set(order, await charge(order, injected));
     return outcomes;
   };
   if (style === 'function') {
