@@ -81,7 +81,11 @@ const deploys = [
 export const hiringRound: Round = {
   source: new URL('hiring.ts', import.meta.url),
   outputs: ['hires'],
-  advice: 'no unfinished run needs patch "salary-band" of "hiring" version 1',
+  advice: [
+    '"hiring" version 1 is a saga, but these steps do not say how they are compensated: "parse-cv", "salary-band", "send-offer", "nudge", "confirm-seat"',
+    '"background-check" version 1 is a saga, but these steps do not say how they are compensated: "identity"',
+    'no unfinished run needs patch "salary-band" of "hiring" version 1',
+  ],
   deploys,
   act(fleet, client, number, age) {
     const applicationId = `A${number}`;

@@ -150,6 +150,9 @@ const deploys: Deploy[] = [
 export const insurerRound: Round = {
   source: new URL('insurer.ts', import.meta.url),
   outputs: ['claims-settled'],
+  advice: [
+    '"claim" version 1 is a saga, but these steps do not say how they are compensated: "load-cover", "screen", "pay"',
+  ],
   deploys,
   act(fleet, client, number, age) {
     const claimId = `C-${number}`;

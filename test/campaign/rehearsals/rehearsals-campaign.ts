@@ -31,7 +31,7 @@ export const rehearsalsCampaign: Campaign = {
     const { deploys } = round;
     const [unchanged, ...rehearsals] = await rehearseAll(round, [[], ...deploys.map(({ edits }) => edits)]);
     const found = unchanged!.findings.map(({ status, message }) => `${status}: ${message}`).join('; ');
-    const advice = round.advice === undefined ? '' : `info: ${round.advice}`;
+    const advice = (round.advice ?? []).map((message) => `info: ${message}`).join('; ');
     const violations = found === advice ? [] : [`the unchanged release has the findings [${found}], not [${advice}]`];
     for (const [mistake, most] of Object.entries(MOST_ALLOWED)) {
       const names = deploys

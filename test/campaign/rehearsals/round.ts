@@ -20,8 +20,8 @@ export interface Round {
   readonly outputs: readonly string[];
   /** What other services do in this minute for the case with this number, which began `age` minutes ago. */
   act(fleet: TestFleet, client: WorkflowClient, number: number, age: number): Promise<unknown> | undefined;
-  /** The `info` finding that the unchanged release must have. It may have no other. */
-  readonly advice?: string;
+  /** The `info` findings that the unchanged release must have. It may have no other. */
+  readonly advice?: readonly string[];
   readonly deploys: readonly Deploy[];
 }
 
