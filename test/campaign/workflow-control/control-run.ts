@@ -86,8 +86,9 @@ class ControlWorld implements WorkerPlace {
       this.#ledger.isOutage = false;
       if (first.record?.status === 'completed') {
         const fork = this.#settled(reader.fork('main', 'A', { id: 'B', from: 'final' }));
-        // A fault can leave work in doubt at the cut, and a fork then refuses to repeat it.
-        if (this.#hasFaults && !(await isAccepted(fork))) return report;
+        // A fault or a scope's timeout can leave work in doubt at the cut, and a fork then refuses to repeat it.
+        const mayBeInDoubt = this.#hasFaults || /scope "[^"]+" +timed out/.test(first.timeline);
+        if (mayBeInDoubt && !(await isAccepted(fork))) return report;
         await fork;
         return { ...report, forked: await this.#outcome(reader, 'B') };
       }
