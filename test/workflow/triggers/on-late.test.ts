@@ -423,3 +423,25 @@ it('the copy in a dead letter has the payload as text, where `redact` finds it',
   expect(shown).toContain('[redacted]');
   expect(shown).not.toContain(Buffer.from(JSON.stringify(REQUEST)).toString('base64'));
 });
+
+it('an unread signal is answered even if a newer schema rejects its payload', async () => {
+  const { fleet, define, release, send, ship, end, mailed, redrive } = await shop(() => poison('no template'));
+  await send(payments);
+  await send(payments);
+  await ship();
+  await end();
+  await fleet.deploy(release(define(sendMail, { signals: { paid: z.string() } })));
+  await redrive();
+
+  expect(mailed()).toEqual([`payments completed ${REQUEST.email}`]);
+});
+
+it('the store has no copy of a message whose trigger has no onLate function', async () => {
+  const { store, send } = await shop(undefined);
+  await send(payments);
+  await send(payments, { secret: 'classified' });
+  const inbox = await store.inbox({ name: 'order', id: 'A' }, 0);
+
+  expect(inbox.map(({ name }) => name)).toEqual(['paid']);
+  expect(JSON.stringify(inbox)).not.toContain('classified');
+});
