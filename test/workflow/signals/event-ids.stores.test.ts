@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { NO_SCANS, define, publishEvent, withOutage } from '../../support/workflow/fleet-tools.js';
 import { codeOf } from '../../support/workflow/ledger-workflow.js';
 import { storeWith } from '../../support/workflow/store-with.js';
+import { testCodec } from '../../support/workflow/test-codec.js';
 import { inVirtualTime, type VirtualFleet } from '../../support/workflow/virtual-fleet.js';
 
 const settled = <T>(fleet: VirtualFleet, call: Promise<T>): Promise<T> => fleet.during(call, seconds(1));
@@ -304,3 +305,50 @@ for (const change of ['continueAsNew', 'retry']) {
     expect(await store.append(key, { kind: 'signal', name: 'paid', eventId: 'paid/payment' }, times)).toBe('known');
   });
 }
+
+/** Stores a signal as a worker of release 2.0.0 does during a rollout. Its name gives it another id in later releases. */
+function appendAsReleased(store: WorkflowStore, name: string): Promise<unknown> {
+  const event = { kind: 'signal', name: 'order/paid', eventId: 'order/paid/7', payload: 1 } as const;
+  return store.append({ name, id: '1' }, event, { nowMs: 0, keepMs: 0 });
+}
+
+inVirtualTime('a retry from a step accepts a repeated signal that an earlier release has stored', async (fleet) => {
+  const job = define('job', async (flow) => {
+    await flow.step('check', () => undefined);
+    return [await flow.signal('order/paid'), await flow.signal('go')];
+  });
+  const store = fleet.newStore();
+  const workflows = await fleet.worker([job], { ...NO_SCANS, store });
+  const handle = await settled(fleet, workflows.start('job', { id: '1', input: null }));
+  const pay = () => settled(fleet, handle.signal('order/paid', 1, { eventId: '7' }));
+  await appendAsReleased(store, 'job');
+  await pay();
+  await settled(fleet, handle.terminate());
+  await settled(fleet, handle.retry({ from: 'check' }));
+  await pay();
+  await settled(fleet, handle.signal('go', 2));
+
+  expect((await handle.describe())?.result).toEqual([1, 2]);
+});
+
+inVirtualTime('an encoded journal recognizes a signal that an earlier release has stored', async (fleet) => {
+  const job = define('job', async (flow) => {
+    let count = 0;
+    flow.onSignal('order/paid', () => void count++);
+    await flow.signal('go');
+    await flow.signal('go');
+    return count;
+  });
+  const store = fleet.newStore();
+  const transport = embedded({ broker: fleet.broker });
+  const runtime = await Runtime.start({ transport, handlers: [], workflowCodec: testCodec() });
+  const workflows = await fleet.worker([job], { ...NO_SCANS, store, runtime });
+  const handle = await settled(fleet, workflows.start('job', { id: '1', input: null }));
+  await appendAsReleased(store, 'job');
+  await settled(fleet, handle.signal('go'));
+  await settled(fleet, handle.signal('order/paid', 1, { eventId: '7' }));
+  await settled(fleet, handle.signal('go'));
+
+  expect((await handle.describe())?.result).toBe(1);
+  await settled(fleet, runtime.close());
+});
