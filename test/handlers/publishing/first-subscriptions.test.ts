@@ -97,3 +97,19 @@ it.each(['exclusive-with-fencing', 'wait-for-exclusive'] as const)(
     expect(backlogs('orders')).toEqual({ billing: 1, shipping: 1 });
   },
 );
+
+it('a publish to a new topic creates the subscription of a pattern handler that runs in the same process', async () => {
+  const transport = embedded({ broker: new EmbeddedBroker({ clock: systemClock }) });
+  const source = { pattern: /orders-.+/ };
+  const handlers = [defineHandler({ name: 'audit', source, subscription: 'audit', handle: () => success() })];
+  const { runtime } = await startApplication({ handlers, logger: consoleLogger({ level: 'silent' }) }, transport);
+  onTestFinished(async () => {
+    await runtime.close();
+  });
+  const opening = vi.spyOn(transport, 'publisher');
+
+  await runtime.publisher(topic<string>('orders-us')).publish('A-1');
+
+  // The embedded broker finds a new topic at once, so its backlog would not show a missing subscription.
+  expect(opening.mock.calls.map(([, request]) => request?.initialSubscription)).toEqual(['audit', undefined]);
+});
