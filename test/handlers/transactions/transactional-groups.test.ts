@@ -445,3 +445,28 @@ describe.each<readonly [string, HandlerOptions]>([
     expect(Math.max(...groupSizes)).toBeGreaterThan(1);
   });
 });
+
+it('a commit that is tried again does not let more runs start than `concurrency`', async () => {
+  let first: Transaction | undefined;
+  faults.commit = (transaction) => {
+    if (first !== undefined) return transaction === first ? delay(seconds(3)) : undefined;
+    first = transaction;
+    return fail('TIMEOUT', true);
+  };
+  let running = 0;
+  let peak = 0;
+  const handle = async (delivery: Delivery<number>): Promise<Outcome> => {
+    peak = Math.max(peak, ++running);
+    await delay(200);
+    running--;
+    return echo(delivery);
+  };
+  await publish(50);
+  await world.start({
+    handlers: [defineHandler({ ...GROUPED, concurrency: 2, handle })],
+    transport: faultyTransport(),
+  });
+  await world.clock.advanceBy(seconds(20));
+
+  expect([peak, world.backlog('jobs', 's')]).toEqual([2, 0]);
+});
