@@ -1,8 +1,10 @@
 // A step without `compensate` that finishes during a stop is in doubt, and each of the operator's answers does what it says.
 import { minutes, poison, seconds } from 'pulsework';
-import type { ExtendedFlow, StepOptions } from 'pulsework/workflow';
+import { memoryWorkflowStore, type ExtendedFlow, type StepOptions } from 'pulsework/workflow';
 import { describe, expect, it } from 'vitest';
+import { running, startFleet } from '../../stories/support/story.js';
 import { withCleanup } from '../../support/workflow/fleet-tools.js';
+import { storeWith } from '../../support/workflow/store-with.js';
 import { Shop, startOrder, workflow } from './saga-kit.js';
 
 interface Plan {
@@ -169,4 +171,36 @@ it('a mail that succeeds beside a declined payment needs no answer', async () =>
   mailer.resolve();
 
   expect([await statusAfter(), shop.effects]).toEqual(['failed', ['reserve', 'undo reserve']]);
+});
+
+it("a parent does not ask again about a step that its child's scope has asked about before the cancellation arrived", async () => {
+  const shop = new Shop();
+  const courier = Promise.withResolvers<void>();
+  const packer = Promise.withResolvers<void>();
+  const send = (flow: ExtendedFlow) =>
+    flow.all([flow.step('pack', () => packer.promise, shop.undo('pack')), flow.step('ship', () => courier.promise)]);
+  const part = workflow('part', (flow) => flow.scope('send', () => send(flow), { timeoutMs: seconds(30) }));
+  const order = workflow('order', (flow) => shop.book(flow, 'charge').then(() => flow.child(part, null, { id: 'P' })));
+  const inner = memoryWorkflowStore();
+  const workflowStore = storeWith(inner, {
+    append: (key, event, times) =>
+      key.name === 'part' && event.kind === 'cancel'
+        ? Promise.reject(new Error('connection reset'))
+        : inner.append(key, event, times),
+  });
+  const fleet = await startFleet(running(order, part), { workers: 1, workflowStore });
+  const handle = await fleet.workflows.start(order, { id: 'A', input: null });
+  await fleet.advanceBy(seconds(5));
+  await handle.cancel();
+  await fleet.advanceBy(minutes(1));
+  courier.resolve();
+  await fleet.advanceBy(seconds(5));
+  packer.resolve();
+  await fleet.advanceBy(seconds(5));
+
+  await fleet.run(fleet.workflows.markDone('part', 'P', 'ship'));
+  await fleet.advanceBy(minutes(1));
+
+  expect((await handle.describe())?.status).toBe('cancelled');
+  expect(shop.effects).toEqual(['charge', 'undo pack', 'undo charge']);
 });
