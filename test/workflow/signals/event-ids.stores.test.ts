@@ -333,11 +333,11 @@ inVirtualTime('a retry from a step accepts a repeated signal that an earlier rel
 
 inVirtualTime('an encoded journal recognizes a signal that an earlier release has stored', async (fleet) => {
   const job = define('job', async (flow) => {
-    let count = 0;
-    flow.onSignal('order/paid', () => void count++);
+    const payments: unknown[] = [];
+    flow.onSignal('order/paid', (payment) => void payments.push(payment));
     await flow.signal('go');
     await flow.signal('go');
-    return count;
+    return payments.length;
   });
   const store = fleet.newStore();
   const transport = embedded({ broker: fleet.broker });
