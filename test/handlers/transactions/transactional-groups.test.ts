@@ -451,7 +451,7 @@ it('a commit that is tried again does not let more runs start than `concurrency`
   faults.commit = (transaction) => {
     if (first !== undefined) return transaction === first ? delay(seconds(3)) : undefined;
     first = transaction;
-    return fail('TIMEOUT', true);
+    return fail('CALL_TIMED_OUT', true);
   };
   let running = 0;
   let peak = 0;
