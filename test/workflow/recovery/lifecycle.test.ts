@@ -8,11 +8,15 @@ import {
   type WorkflowStore,
   type WorkflowsOptions,
 } from 'pulsework/workflow';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
+import { loadStepAnalysis } from '../../../src/workflow/define/step-mutations.js';
 import { transportWith } from '../../support/fakes/transport-with.js';
 import { World } from '../../support/fixtures/runtime-world.js';
 import { storeWith } from '../../support/workflow/store-with.js';
+
+// The first start of a process would load this in real time, which a virtual clock does not wait for.
+beforeAll(loadStepAnalysis);
 
 const define = (name: string) =>
   defineWorkflow({ name, version: 1, input: z.null(), run: (flow) => flow.step('work', () => 'done') });
