@@ -7,25 +7,29 @@ import type { StepCommand } from './commands/step.js';
 
 /** With the attempts that follow, this stays below the day for which a provider keeps an idempotency key. */
 export const MAX_OUTAGE_MS: number = hours(12);
-/** Jitter would move such a retry by less than a second. */
-const MAX_EXACT_DELAY_MS = seconds(4);
-const MAX_JITTER_RATIO = 1 / 4;
+/** A smaller jitter would leave the retries in the same second. */
+const MIN_JITTER_MS = seconds(1);
+const JITTER_RATIO = -1 / 4;
+const LAST_JITTER_RATIO = 1 / 10;
 
 /**
- * Each retry comes up to a quarter of its delay early. The next delay makes up for that, so the attempts of a step
- * cover about the same time as without jitter.
+ * Each retry comes up to a quarter of its delay early, and the next delay makes up for that. The last one comes up to a
+ * tenth late instead, so that a step outlasts every outage that it would outlast without jitter.
  */
 export function defaultRetryDelayMs(command: StepCommand, failures: number): number {
-  return plainDelayMs(failures) + earlyMs(command, failures - 1) - earlyMs(command, failures);
+  return plainDelayMs(failures) - jitterMs(command, failures - 1) + jitterMs(command, failures);
 }
 
 function plainDelayMs(failures: number): number {
   return redeliveryDelayMs(DEFAULT_REDELIVERY_POLICY, failures, () => 0);
 }
 
-function earlyMs(command: StepCommand, failures: number): number {
-  const delayMs = failures === 0 ? 0 : plainDelayMs(failures);
-  return delayMs <= MAX_EXACT_DELAY_MS ? 0 : Math.trunc(delayMs * MAX_JITTER_RATIO * command.spreadOf(failures));
+/** How much later than without jitter the retry after these failures comes. It is negative for an early retry. */
+function jitterMs(command: StepCommand, failures: number): number {
+  if (failures === 0) return 0;
+  const isLastRetry = failures + 1 === command.step.policy.maxDeliveries;
+  const rangeMs = plainDelayMs(failures) * (isLastRetry ? LAST_JITTER_RATIO : JITTER_RATIO);
+  return Math.abs(rangeMs) <= MIN_JITTER_MS ? 0 : Math.trunc(rangeMs * command.spreadOf(failures));
 }
 
 /** A step with its own `maxDeliveries` may not be safe to repeat, so no rule applies to it. */

@@ -135,10 +135,10 @@ it('a TypeError inside a step is retried, and fails the workflow after the tenth
   await using test = await testWorkflow(order);
   await test.start('order', { id: 'A-1', input: null });
 
-  // The last delay is 256 seconds, of which the jitter takes up to a quarter.
-  await test.advanceBy(seconds(510 - 64));
+  // The last delay is 256 seconds, to which the jitter adds up to a tenth.
+  await test.advanceBy(seconds(510));
   expect(attempts).toBe(9);
-  await test.advanceBy(seconds(2 + 64));
+  await test.advanceBy(seconds(2 + 26));
 
   expect(attempts).toBe(10);
   expect(await test.workflows.describe('order', 'A-1')).toMatchObject({ status: 'failed' });

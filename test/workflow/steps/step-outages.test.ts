@@ -123,3 +123,13 @@ it('runs that fail together do not retry in the same second', async () => {
   const lastCalls = bank.callTimes.slice(-30).map((atMs) => Math.floor(atMs / seconds(1)));
   expect(new Set(lastCalls).size).toBeGreaterThan(15);
 });
+
+it('the jitter makes no step give up before its backoff has ended', async () => {
+  const { bank, statusesAfter } = await startOrders({ count: 30, hasRule: false, options: { compensate: undefined } });
+
+  // The nine default delays add up to 511 seconds.
+  expect(await statusesAfter(seconds(510))).toEqual(['running']);
+  bank.error = undefined;
+
+  expect(await statusesAfter(seconds(30))).toEqual(['completed']);
+});
