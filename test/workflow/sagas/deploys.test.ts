@@ -79,6 +79,53 @@ describe.each(['rerun', 'finish'] as const)(
   },
 );
 
+describe("a deploy that gives 'impossible' to a step in place of onCancel: 'stop'", () => {
+  const before = { compensate: () => poison('has shipped'), onCancel: 'stop' } as const;
+  const after = { compensate: 'impossible' } as const;
+  type Options = typeof before | typeof after;
+
+  it('asks before it refunds a cancelled run that waits for the reply of a remote step', async () => {
+    const shop = new Shop();
+    const order = (options: Options) =>
+      workflow('order', async (flow) => {
+        await shop.book(flow, 'charge');
+        await flow.step('ship', { topic: 'shipments', input: 'A' }, options);
+      });
+    const { fleet, handle, statusAfter, question } = await startOrder(order(before));
+    await handle().cancel();
+    expect(await statusAfter(minutes(1))).toBe('running');
+
+    await fleet.deploy(running(order(after)));
+    await handle().signal('wake', null);
+
+    expect([await statusAfter(minutes(10)), shop.effects]).toEqual(['stuck', ['charge']]);
+    expect(await question()).toContain('Did step "ship" have its effect?');
+
+    await fleet.deploy(running(order(after)));
+    await fleet.workflows.markDone('order', 'A', 1);
+    expect([await statusAfter(minutes(1)), shop.effects]).toEqual(['cancelled', ['charge', 'undo charge']]);
+  });
+
+  it('does not refund in a scope that has timed out during the shipment', async () => {
+    const shop = new Shop();
+    const order = (options: Options) =>
+      workflow('order', (flow) => {
+        const chargeAndShip = async () => {
+          await shop.book(flow, 'charge');
+          const hang = () => new Promise<never>(() => undefined);
+          await flow.step('ship', (step) => (step.attempt === 1 ? hang() : shop.call('ship')(step)), options);
+        };
+        return flow.scope('send', chargeAndShip, { timeoutMs: seconds(10) });
+      });
+    const { fleet, statusAfter } = await startOrder(order(before));
+    expect(await statusAfter(seconds(10))).toBe('running');
+
+    await fleet.deploy(running(order(after)));
+
+    expect([await statusAfter(minutes(10)), shop.effects]).toEqual(['stuck', ['charge', 'ship']]);
+  });
+});
+
 describe('a deploy that adds `compensate` to `flow.child`', () => {
   it('undoes a child that had completed in spite of the cancellation', async () => {
     const shop = new Shop();

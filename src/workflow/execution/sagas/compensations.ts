@@ -116,7 +116,10 @@ export class Compensations {
     const { isSaga, sagaRule, doubtRule } = this.#host;
     // Release 2.0.0 can continue a saga that asks about a child with compensations, or about such steps.
     const rule = isSaga && unknown.every(hasFailedOrTimedOut) ? sagaRule : doubtRule;
-    if (!rule.adopt()) return [];
+    // An earlier turn may have been waiting for the shipment, before a deploy replaced its `compensate`. That turn has
+    // recorded no compensation, so a question contradicts nothing.
+    const mayHaveShipped = unknown.some(({ command }) => command.word === 'impossible');
+    if (!rule.adopt() && !mayHaveShipped) return [];
     if (unknown.length > 0) return unknown.map((end) => this.#askAboutEffect(end));
     const children = this.#done.filter((done) => done.compensate === undefined && this.#isLeft(done, scope));
     return children.toReversed().map((child, offset) => this.#askAboutChild(child, offset));
