@@ -134,6 +134,21 @@ describe('a stop during the step', () => {
     expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship']]);
   });
 
+  it("does not refund if a step with onCancel: 'finish' uses up its attempts after a scope's deadline", async () => {
+    const options = { ...IMPOSSIBLE, onCancel: 'finish' } as const;
+    const { shop, handle, statusAfter } = await startSaga(
+      (flow, each) =>
+        flow.scope('send', () => flow.step('ship', each.call('ship'), options), { timeoutMs: minutes(1) }),
+      ['ship'],
+    );
+    expect([await statusAfter(), shop.effects]).toEqual(['stuck', ['charge', 'ship']]);
+
+    shop.silent.clear();
+    await handle().retry();
+
+    expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship']]);
+  });
+
   it('fails the run if it has ended another branch', async () => {
     const { shop, handle, statusAfter } = await startSaga(
       (flow, each) => flow.all([ship(flow, each), flow.signal('rated')]),
