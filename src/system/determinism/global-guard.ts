@@ -9,7 +9,7 @@ import type { GuardedRun, NondeterminismDetector } from '../../ports/workflow/no
 import type { StackBoundary } from './call-stack.js';
 import { probeConstruction, reportToProbe } from './construction-probe.js';
 import { findCaller, findCallerLine } from './global-caller.js';
-import { listGuardedGlobals, namedImportOf, type GuardedGlobal } from './guarded-globals.js';
+import { listGuardedGlobals, listTimerCancellers, namedImportOf, type GuardedGlobal } from './guarded-globals.js';
 import { SystemPromiseScope, currentGuardedRun, runAbortListeners } from './promise-scope.js';
 import { findPromiseTrackingProblem } from './promise-tracking-check.js';
 import { readWorkflowTime } from './workflow-clock.js';
@@ -78,6 +78,9 @@ function replaceNamedImports(replace: (current: Method, guarded: GuardedGlobal) 
     if (current === undefined) return [];
     return replaceProperty(guarded.owner, guarded.propertyName, { value: replace(current, guarded), writable: true });
   });
+  for (const each of listTimerCancellers()) {
+    restores.push(replaceProperty(each.owner, each.propertyName, { value: namedImportOf(each), writable: true }));
+  }
   syncBuiltinESMExports();
   for (const restore of restores) restore();
 }

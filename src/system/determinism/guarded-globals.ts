@@ -42,9 +42,14 @@ const NAMED_IMPORTS_BY_MODULE: ReadonlyMap<object, object> = new Map<object, obj
 ]);
 
 /** The function that `import { name }` gives, which a mock on the module does not change. Undefined for other owners. */
-export function namedImportOf({ owner, propertyName }: GuardedGlobal): unknown {
+export function namedImportOf({ owner, propertyName }: Pick<GuardedGlobal, 'owner' | 'propertyName'>): unknown {
   const imports = NAMED_IMPORTS_BY_MODULE.get(owner);
   return imports && Reflect.get(imports, propertyName);
+}
+
+/** These need no guard, but fake timers replace them too. A fake one cannot cancel a real timer. */
+export function listTimerCancellers(): readonly Pick<GuardedGlobal, 'owner' | 'propertyName'>[] {
+  return ['clearTimeout', 'clearInterval', 'clearImmediate'].map((propertyName) => ({ owner: timers, propertyName }));
 }
 
 /** Call it for each installation, because fake timers replace some of the owners. */

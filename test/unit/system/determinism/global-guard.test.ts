@@ -328,14 +328,15 @@ it.each([
   // Vitest gives a test file no real named imports.
   const program = `
     import { mock } from 'node:test';
+    import { clearTimeout } from 'node:timers';
     import { setTimeout as sleep } from 'node:timers/promises';
     import { systemGlobalGuard } from '${new URL('../../../../src/system/determinism/global-guard.ts', import.meta.url).href}';
     const { install } = systemGlobalGuard;
     const enable = () => mock.timers.enable({ apis: ['setTimeout'] });
-    const original = sleep;
+    const originals = { sleep, clearTimeout };
     ${steps}
     mock.timers.reset();
-    console.log(sleep === original);`;
+    console.log(sleep === originals.sleep && clearTimeout === originals.clearTimeout);`;
 
   const output = execFileSync(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', program]);
 
