@@ -315,9 +315,7 @@ function holdsForResult(command: StepCommand): boolean {
   const { context, step, isRerunning, isCleanup, onExhausted } = command;
   if (isRerunning && step.rerunsOnCancel === true) return true;
   if (onExhausted === 'fail' || !needsResultToUndo(step)) return false;
-  // A stopped scope does not make its cleanup rerun, but must not undo the work before a shipment that has no answer.
-  if (isCleanup && step.word === 'impossible') return true;
-  return isRerunning || (!isStopped(command) && (context.isMethodRunning || isCleanup));
+  return isRerunning || isCleanup || (!isStopped(command) && context.isMethodRunning);
 }
 
 function isStopped({ isCancelled, stopReason }: StepCommand): boolean {

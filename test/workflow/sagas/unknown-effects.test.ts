@@ -414,3 +414,15 @@ describe('a retry that goes forward', () => {
     await expect(handle().retry()).rejects.toThrow('has begun to undo its steps');
   });
 });
+
+it("a scope's deadline does not undo past a step with onCancel: 'finish' that has no answer", async () => {
+  const { shop, handle, statusAfter } = await startShipping((flow, each) =>
+    flow.scope('send', () => ship(flow, each, { ...each.undo('ship'), onCancel: 'finish' }), TIMEOUT),
+  );
+  expect([await statusAfter(), shop.effects]).toEqual(['stuck', ['charge', 'ship']]);
+
+  shop.silent.clear();
+  await handle().retry();
+
+  expect([await statusAfter(), shop.effects]).toEqual(['failed', ['charge', 'ship', 'undo ship', 'undo charge']]);
+});
