@@ -71,4 +71,4 @@ it('an operator sees whose code a replay runs, and corrects the workflows behind
   await runtime.publisher(unplugs).publish('open');
 
   await expect.poll(() => bank, WAIT).toEqual({ wrong: SETTLED_AGAIN, open: RELEASED_AND_SETTLED, right: SETTLED });
-}, 90_000);
+});

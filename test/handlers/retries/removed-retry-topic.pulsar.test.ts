@@ -59,7 +59,7 @@ for (const client of ['wire', 'pulsar'] as const) {
       await start(false);
 
       await expect.poll(() => [...new Set(charged)].toSorted(), PATIENT).toEqual(ORDERS);
-    }, 120_000);
+    });
   }
 
   test(`${client}() looks for retries without creating a topic or logging a warning`, async ({ pulsar, module }) => {

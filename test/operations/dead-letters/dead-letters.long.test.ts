@@ -21,4 +21,4 @@ it('purging every second of 20,100 dead letters keeps the rest and leaves fewer 
   const left = await listAll(letters);
   expect(numbersOf(left)).toEqual(Array.from({ length: 10_050 }, (_, n) => 2 * n));
   expect(left.filter(({ properties }) => !('pulsework-moved-from' in properties)).length).toBeLessThan(10_000);
-}, 120_000);
+});

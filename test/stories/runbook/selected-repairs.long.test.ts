@@ -89,7 +89,7 @@ it("a redrive of one tenant leaves the other tenants' dead letters", async () =>
 
   expect(sent.toSorted()).toEqual(['north/1', 'north/2']);
   expect(await letterKeys()).toBe('south/1\n');
-}, 60_000);
+});
 
 it('a replay of one tenant runs only its messages again', async () => {
   const { run, sent, worker } = await startMailer(() => false);
@@ -101,7 +101,7 @@ it('a replay of one tenant runs only its messages again', async () => {
   }
 
   expect(sent.slice(3).toSorted()).toEqual(['north/1', 'north/2']);
-}, 60_000);
+});
 
 it("a pause of one tenant's runs lets the other runs finish", async () => {
   const invoice = defineWorkflow({
@@ -129,7 +129,7 @@ it("a pause of one tenant's runs lets the other runs finish", async () => {
 
   await run(resume);
   await expect.poll(completed, WAIT).toBe('north\nsouth\n');
-}, 60_000);
+});
 
 it('the exported histories name the run whose charge a crash interrupted, and no other', async () => {
   const charged: string[] = [];

@@ -213,7 +213,7 @@ it('a step that fails before the workflow awaits it causes no unhandled rejectio
   expect(onUnhandled).not.toHaveBeenCalled();
 });
 
-it("the application's own unhandled rejection still ends the process", { timeout: 120_000 }, async () => {
+it("the application's own unhandled rejection still ends the process", async () => {
   const program = `
     import { SystemPromiseScope } from ${JSON.stringify(new URL('../../../src/system/determinism/promise-scope.ts', import.meta.url))};
     const failAfter = async (ticks, message) => { while (ticks-- > 0) await null; throw new Error(message); };

@@ -118,7 +118,7 @@ async function deadLetterKeys({ broker, clock }: FreezingFleet): Promise<Set<str
   return keys;
 }
 
-it.each(SEEDS)('every confirmed request counts with seed %i', { timeout: 120_000 }, async (seed) => {
+it.each(SEEDS)('every confirmed request counts with seed %i', async (seed) => {
   shipped.clear();
   const random = scattered(seed);
   const below = (limit: number) => Math.floor(random() * limit);

@@ -7,7 +7,7 @@ import { countedBases, runCrash } from '../../campaign/workflow-crashes/workflow
 let bases: readonly CountedBase[];
 beforeAll(async () => {
   bases = await countedBases();
-}, 120_000);
+});
 
 const SAYS: Readonly<Record<Mistake, RegExp>> = {
   'forgets-results': /ran again after its result had been recorded|is blocked/,

@@ -10,7 +10,7 @@ const SEED_STRIDE = 131;
 let bases: readonly CountedBase[];
 beforeAll(async () => {
   bases = await countedBases();
-}, 120_000);
+});
 
 it(
   'random workflows violate no invariant when a crash or fault is injected at a store or broker call',

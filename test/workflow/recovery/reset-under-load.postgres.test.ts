@@ -8,7 +8,7 @@ import { test } from '../../support/servers/postgres/postgres-test.js';
 /** About what the campaign measures, in workflows per virtual second. */
 const CAPACITY = 8;
 
-test('a worker at half its capacity keeps up after a reset connection', { timeout: 120_000 }, async ({ postgres }) => {
+test('a worker at half its capacity keeps up after a reset connection', async ({ postgres }) => {
   const [cell] = selectCells('^flow-result/reset/50/1$');
   const conditions = { build: THIS_CHECKOUT, scale: 100, seed: 1, postgresUrl: postgres.url };
 

@@ -78,7 +78,7 @@ test('after a failover, the owner of a forgotten lease is rejected, whichever re
     await successor.write(key, createWorkflowWrite(taken!));
     await expect(write()).rejects.toMatchObject({ code: 'WORKFLOW_LEASE_LOST' });
   }
-}, 120_000);
+});
 
 test('the standby must have an early lease, a claiming write, and a lease whose epoch only counts up', async (context) => {
   const server = await startServer(context, () => ReplicatedPostgres.start());
@@ -103,7 +103,7 @@ test('the standby must have an early lease, a claiming write, and a lease whose 
   await server.failOver();
 
   expect((await calls).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected', 'rejected']);
-}, 120_000);
+});
 
 test('through database crashes, workers of two releases record each attempt and repeat no finished step', async (context) => {
   // The server then keeps a commit that skips its flush in memory.

@@ -2,6 +2,6 @@
 import { expect, it } from 'vitest';
 import { countRepeatedUuids } from '../../../campaign/workflow-uuids/workflow-uuids-campaign.js';
 
-it('flow.uuid() does not repeat in 200,000 runs', { timeout: 120_000 }, () => {
+it('flow.uuid() does not repeat in 200,000 runs', () => {
   expect(countRepeatedUuids(1, 200_000)).toBe(0);
 });

@@ -50,7 +50,7 @@ it('a consumer stops decompressing prefetched entries once its queue holds 64 Mi
 
   expect(subscription.queued(() => true)).toHaveLength(3);
   expect((await receiveMany(subscription, 5)).map(({ id }) => id.entryId)).toEqual([0, 1, 2, 3, 4]);
-}, 120_000);
+});
 
 it('a corrupt batch returns the permits of all its messages', async () => {
   const { deliver, granted, settled } = await startSubscription({ prefetch: 4 });

@@ -11,29 +11,25 @@ import { ROOT } from '../../../../../architecture/source-files.js';
 it.each([
   ['esm', 'worker.mjs'],
   ['cjs', 'worker.cjs'],
-] as const)(
-  'every compression codec works in a single-file %s bundle',
-  async (format, file) => {
-    const folder = await mkdtemp(join(tmpdir(), 'pulsework-bundle-'));
-    onTestFinished(() => rm(folder, { recursive: true }));
-    const contents = `
+] as const)('every compression codec works in a single-file %s bundle', async (format, file) => {
+  const folder = await mkdtemp(join(tmpdir(), 'pulsework-bundle-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const contents = `
     export { Runtime } from './src/index.js';
     export { wire } from './src/wire.js';
     import { decompress, loadCodec } from './src/pulsar/client/protocol/compression.js';
     Promise.all([1, 2, 3, 4].map(loadCodec)).then((codecs) => {
       console.log(codecs.map((codec) => decompress(codec, codec.compress(Buffer.from('ok')), 2)).join());
     });`;
-    await build({
-      stdin: { contents, resolveDir: ROOT },
-      bundle: true,
-      platform: 'node',
-      format,
-      outfile: join(folder, file),
-    });
+  await build({
+    stdin: { contents, resolveDir: ROOT },
+    bundle: true,
+    platform: 'node',
+    format,
+    outfile: join(folder, file),
+  });
 
-    const output = await promisify(execFile)(process.execPath, [file], { cwd: folder });
+  const output = await promisify(execFile)(process.execPath, [file], { cwd: folder });
 
-    expect(output).toEqual({ stdout: 'ok,ok,ok,ok\n', stderr: '' });
-  },
-  120_000,
-);
+  expect(output).toEqual({ stdout: 'ok,ok,ok,ok\n', stderr: '' });
+});

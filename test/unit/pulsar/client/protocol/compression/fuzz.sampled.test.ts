@@ -55,7 +55,7 @@ describe.each(Object.entries(CODECS))('%s compression', (_name, number) => {
       });
       expect(first, `seed ${seed}`).toBe(second);
     }
-  }, 120_000);
+  });
 
   it('rejects a truncated block', async () => {
     const codec = await loadCodec(number);
