@@ -27,7 +27,7 @@ interface World {
 
 export const databaseCrashesCampaign: Campaign = {
   name: 'database-crashes',
-  says: 'PostgreSQL crashes under load: no lease, confirmed call or attempt of a step is forgotten',
+  says: 'PostgreSQL crashes under load: no workflow has two owners, and no confirmed call or attempt of a step is forgotten',
   defaultRuns: 5,
   runLimitMs: 240_000,
   setUp: () => Promise.resolve(postgresMissing()),
@@ -65,19 +65,23 @@ export const databaseCrashesCampaign: Campaign = {
   },
 };
 
-/** A forgotten lease would give its epoch to a second worker. */
+/** A crash may forget a lease that has written nothing. Its owner must then lose it, and not share its epoch. */
 async function checkLease({ newStore, crash }: World): Promise<string[]> {
   const store = newStore();
   const key = { name: 'leased', id: 'a' };
   const nowMs = Date.now();
-  const acquire = (owner: string) => whenReachable(() => store.acquire(key, { owner, nowMs, leaseMs: 60_000 }));
+  const requestOf = (owner: string) => ({ owner, nowMs, leaseMs: 60_000 });
+  const acquire = (owner: string) => whenReachable(() => store.acquire(key, requestOf(owner)));
   await store.open();
   await store.start(key, { version: 1, input: null, seed: 's', attributes: {} }, nowMs);
   const first = await acquire('first');
   await crash();
   const second = await acquire('second');
+  const renewed = first && (await whenReachable(() => store.renew(key, first.epoch, requestOf('first'))));
   await store.close();
-  return first !== undefined && second === undefined ? [] : ['the crash forgot a lease'];
+  if (first === undefined) return ['a new workflow could not be leased'];
+  const hasTwoOwners = second !== undefined && (second.epoch === first.epoch || renewed !== undefined);
+  return hasTwoOwners ? ['after the crash, two workers own one workflow'] : [];
 }
 
 async function checkWorkflows({ newStore, newRuntime, crash }: World, random: () => number): Promise<string[]> {
