@@ -148,9 +148,9 @@ function wrapAbort(): Restore {
 
 /** Without an argument, these methods read the clock. `format` is a getter that returns a bound function. */
 function wrapDateFormats(): Restore[] {
-  if (typeof Intl === 'undefined') return [];
-  // A test's stub may be an arrow function.
-  const { prototype = {} } = Intl.DateTimeFormat as { readonly prototype?: object };
+  // A test's stub may lack any part, or be an arrow function.
+  const intl = globalThis.Intl as { readonly DateTimeFormat?: { readonly prototype?: object } } | undefined;
+  const prototype = intl?.DateTimeFormat?.prototype ?? {};
   const getFormat = Reflect.getOwnPropertyDescriptor(prototype, 'format')?.get as (() => Method) | undefined;
   // The class of fake timers has no such getter, and reads their clock.
   if (getFormat === undefined) return [];

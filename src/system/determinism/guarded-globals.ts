@@ -4,6 +4,7 @@ import os, * as osImports from 'node:os';
 import { performance } from 'node:perf_hooks';
 import timers, * as timerImports from 'node:timers';
 import timerPromises, * as timerPromiseImports from 'node:timers/promises';
+import { hasTemporal } from '../../core/base/temporal.js';
 
 export type GuardRule =
   /** Shows the workflow's time. */
@@ -83,7 +84,7 @@ export function listGuardedGlobals(): readonly GuardedGlobal[] {
 }
 
 function listTemporalClocks(): GuardedGlobal[] {
-  if (typeof Temporal === 'undefined') return [];
+  if (!hasTemporal()) return [];
   const instant = (ms: number): Temporal.Instant => Temporal.Instant.fromEpochMilliseconds(ms);
   const zoned = (ms: number, [zone = Temporal.Now.timeZoneId()]: readonly unknown[]): Temporal.ZonedDateTime =>
     instant(ms).toZonedDateTimeISO(zone as string);
@@ -100,13 +101,13 @@ function listTemporalClocks(): GuardedGlobal[] {
 }
 
 function guard(
-  owner: object | undefined,
+  owner: object | null | undefined,
   prefix: string,
   names: readonly string[],
   deterministicAlternative: string,
   rule: GuardRule,
 ): GuardedGlobal[] {
-  if (owner === undefined) return [];
+  if (!owner) return [];
   return names
     .filter((name) => typeof Reflect.get(owner, name) === 'function')
     .map((name) => ({ owner, propertyName: name, expression: `${prefix}${name}()`, deterministicAlternative, rule }));

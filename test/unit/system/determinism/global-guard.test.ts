@@ -293,6 +293,12 @@ it.each([
   { name: 'crypto', lack: 'subtle', stub: { randomUUID: () => 'id' } },
   { name: 'crypto', lack: 'a value', stub: undefined },
   { name: 'Intl', lack: 'a class', stub: { DateTimeFormat: () => ({ resolvedOptions: () => ({ timeZone: 'UTC' }) }) } },
+  { name: 'Intl', lack: 'DateTimeFormat', stub: { NumberFormat: Intl.NumberFormat } },
+  { name: 'Intl', lack: 'a value', stub: null },
+  { name: 'crypto', lack: 'a value for subtle', stub: { subtle: null } },
+  { name: 'crypto', lack: 'a value', stub: null },
+  { name: 'Temporal', lack: 'a value', stub: null },
+  { name: 'Temporal', lack: 'Now', stub: {} },
 ])('the guard works beside a stub of $name without $lack', async ({ name, stub }) => {
   release();
   vi.stubGlobal(name, stub);
