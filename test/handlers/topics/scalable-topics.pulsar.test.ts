@@ -69,12 +69,19 @@ let serviceUrl = process.env['PULSAR5_URL'] ?? '';
 let adminUrl = process.env['PULSAR5_ADMIN_URL'] ?? '';
 const admin = (): PulsarAdmin => new PulsarAdmin(adminUrl);
 
+/** A broker's first topic loads the namespace, which can take longer than a client waits if a dozen tests ask at once. */
+async function startWarmCluster(): Promise<PulsarCluster> {
+  const cluster = await PulsarCluster.start('5.0.2', 1, TOKEN_SETTINGS);
+  await cluster.admin.createTopic('persistent://public/default/warm-up');
+  return cluster;
+}
+
 beforeEach(async ({ skip }) => {
   if (serviceUrl !== '') return;
   const reason = await (missing ??= missingTools());
   requireBroker(reason);
   skip(reason !== undefined, reason);
-  const cluster = await (starting ??= PulsarCluster.start('5.0.2', 1, TOKEN_SETTINGS));
+  const cluster = await (starting ??= startWarmCluster());
   ({ serviceUrl, adminUrl } = cluster);
 }, TIMEOUT_MS);
 
@@ -106,7 +113,8 @@ async function start(
   options: Partial<RuntimeOptions> = {},
 ) {
   const { logger, problems } = problemLog();
-  const runtime = await Runtime.start({ transport: wire({ serviceUrl, adminUrl }), handlers, logger, ...options });
+  const transport = options.transport ?? wire({ serviceUrl, adminUrl });
+  const runtime = await Runtime.start({ transport, handlers, logger, callTimeoutMs: SLOW_BROKER_MS, ...options });
   onTestFinished(async () => {
     await runtime.close();
   });
