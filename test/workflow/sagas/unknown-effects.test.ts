@@ -426,3 +426,17 @@ it("a scope's deadline does not undo past a step with onCancel: 'finish' that ha
 
   expect([await statusAfter(), shop.effects]).toEqual(['failed', ['charge', 'ship', 'undo ship', 'undo charge']]);
 });
+
+it("a run does not end until it has undone a step with onCancel: 'finish' that lost a race without an answer", async () => {
+  const { shop, handle, statusAfter } = await startShipping(async (flow, each) => {
+    const send = flow.scope('send', () => ship(flow, each, { ...each.undo('ship'), onCancel: 'finish' }));
+    await flow.race({ send, late: flow.sleep('patience', minutes(1)) });
+    await each.book(flow, 'pickup');
+  });
+  expect([await statusAfter(), shop.effects]).toEqual(['stuck', ['charge', 'ship', 'pickup']]);
+
+  shop.silent.clear();
+  await handle().retry();
+
+  expect([await statusAfter(), shop.effects]).toEqual(['completed', ['charge', 'ship', 'pickup', 'undo ship']]);
+});
