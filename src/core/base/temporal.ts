@@ -46,7 +46,7 @@ const CLASS_BY_TAG: ReadonlyMap<unknown, (typeof TEMPORAL_CLASSES)[number]> = ne
 );
 
 export function hasTemporal(): boolean {
-  return Boolean(globalThis.Temporal);
+  return typeof Temporal !== 'undefined' && Boolean(Temporal);
 }
 
 /** @param tag such as `Temporal.Instant` */
