@@ -10,7 +10,6 @@ const LONGEST = [
   'test/consumer/consumer.npm.test.ts',
   'test/handlers/transactions/transactions.pulsar.test.ts',
   'test/cli/init/tutorial.pulsar.test.ts',
-  'test/handlers/topics/scalable-topics.pulsar.test.ts',
   'test/stories/runbook/runbook.pulsar.test.ts',
   'test/conformance/pulsar.pulsar.test.ts',
   'test/conformance/wire.pulsar.test.ts',

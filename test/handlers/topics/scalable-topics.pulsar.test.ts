@@ -69,7 +69,7 @@ let serviceUrl = process.env['PULSAR5_URL'] ?? '';
 let adminUrl = process.env['PULSAR5_ADMIN_URL'] ?? '';
 const admin = (): PulsarAdmin => new PulsarAdmin(adminUrl);
 
-/** A broker's first topic loads the namespace, which can take longer than a client waits if a dozen tests ask at once. */
+/** A broker's first topic loads the namespace, which can take longer than a client waits if several tests ask at once. */
 async function startWarmCluster(): Promise<PulsarCluster> {
   const cluster = await PulsarCluster.start('5.0.2', 1, TOKEN_SETTINGS);
   await cluster.admin.createTopic('persistent://public/default/warm-up');
