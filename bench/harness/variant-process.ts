@@ -21,6 +21,8 @@ export class VariantProcess {
     this.#child = fork(join(root, 'bench', 'harness', 'child.js'), [benchmark, variant.name], {
       execArgv: [
         '--expose-gc',
+        // Otherwise V8 collects while the variant waits for its turn, and discards the code that it has compiled.
+        '--no-memory-reducer',
         // A profile of the parent alone would tell nothing: `node --cpu-prof` is meant for the children.
         ...process.execArgv.filter((flag) => flag.startsWith('--cpu-prof')),
         ...(variant.maxDeoptimizations === undefined ? [] : deoptimizationFlags(this.#traceFile)),
